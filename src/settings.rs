@@ -81,7 +81,6 @@ pub struct Sources {
     pub cpu_limit: Option<usize>,
 }
 
-/// The settings of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// The modules that this node serves.
@@ -118,7 +117,7 @@ pub struct Settings {
     /// Where the members are listed, if not in the settings.
     pub address_server: Option<AddressServer>,
     /// The address server's response.
-    pub listed: Option<String>,
+    pub address_server_list: Option<String>,
     pub tls: TlsSettings,
     pub xds: XdsSettings,
     /// `None`: the AI registry is disabled.
@@ -139,7 +138,6 @@ pub struct Settings {
     pub warnings: Vec<String>,
 }
 
-/// The engine that serves the sockets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EngineSettings {
     /// The configured engine; `None` is "auto".
@@ -150,7 +148,6 @@ pub struct EngineSettings {
     pub fallback_reason: Option<String>,
 }
 
-/// What is logged, and in which format.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LogSettings {
     /// `tracing_subscriber::EnvFilter` directives; `None` is the default: warnings and the line at
@@ -159,7 +156,6 @@ pub struct LogSettings {
     pub json: bool,
 }
 
-/// The gRPC port and its connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransportSettings {
     pub message_bytes_max: usize,
@@ -173,7 +169,6 @@ pub struct TransportSettings {
     pub idle_ms: u32,
 }
 
-/// The HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpApiSettings {
     /// Nacos' compatibility switches for the APIs of older versions.
@@ -199,14 +194,12 @@ pub struct HttpApiSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsoleSettings {
     pub addresses: Vec<SocketAddr>,
-    /// The port was configured. If it is in use, the start fails; a default port is left out
-    /// instead.
+    /// The port was configured. If it is in use, startup fails; a default port is skipped instead.
     pub is_explicit: bool,
     /// As [`Settings::context_path`].
     pub context_path: String,
 }
 
-/// Settings of the naming module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamingSettings {
     pub param_check: bool,
@@ -231,7 +224,6 @@ pub struct NamingSettings {
     pub probe_targets: Vec<Network>,
 }
 
-/// Settings of the config module and its store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigSettings {
     pub content_chars_max: usize,
@@ -261,7 +253,6 @@ impl Settings {
         self.grpc.iter().chain(&self.xds.addresses).copied().collect()
     }
 
-    /// Whether the AI registry is enabled.
     pub fn has_ai(&self) -> bool {
         #[cfg(feature = "ai")]
         if self.ai.is_some() {
@@ -279,7 +270,6 @@ impl Settings {
         &[]
     }
 
-    /// Addresses of the DNS port.
     pub fn dns_addresses(&self) -> &[SocketAddr] {
         #[cfg(feature = "dns")]
         if let Some(dns) = &self.dns {
@@ -290,14 +280,11 @@ impl Settings {
 
     /// Reads and checks all settings. Reports all errors together, so that an operator can fix them
     /// at once.
-    ///
-    /// # Errors
-    /// All invalid values.
     pub fn read(sources: &Sources) -> Result<Settings, Vec<SettingError>> {
         let mut layers = Layers::default();
         if let Some((path, bytes)) = &sources.file {
             unsupported::reject_yaml(path)?;
-            layers.add_file(path, bytes).map_err(|why| vec![bad_file(path, &why)])?;
+            layers.add_file(path, bytes).map_err(|reason| vec![file_error(path, &reason)])?;
         }
         layers.add_environment(&sources.environment);
         for (name, value, text) in &sources.flags {
@@ -356,13 +343,13 @@ impl Settings {
         for (name, value, text) in &sources.flags {
             layers.add_flag(name, value, text);
         }
-        let value = layers.value(&keys::DATA).map_err(|refusal| vec![refusal])?;
+        let value = layers.value(&keys::DATA).map_err(|error| vec![error])?;
         Ok(value.map_or(keys::DATA.default.to_owned(), |(value, _)| value).into())
     }
 }
 
 /// The error for a file with an invalid format.
-pub fn bad_file(path: &Path, reason: &str) -> SettingError {
+pub fn file_error(path: &Path, reason: &str) -> SettingError {
     SettingError {
         key: String::new(),
         value: String::new(),
@@ -382,15 +369,14 @@ impl Reader<'_> {
     fn engine(&mut self) -> EngineSettings {
         let text = self.text(&keys::ENGINE).0;
         let named = |kind: &Kind| kind.name().eq_ignore_ascii_case(&text);
-        let wanted = [Kind::IoUring, Kind::Epoll].into_iter().find(named);
+        let configured = [Kind::IoUring, Kind::Epoll].into_iter().find(named);
         EngineSettings {
-            configured: wanted,
-            kind: wanted.unwrap_or(Kind::IoUring),
+            configured,
+            kind: configured.unwrap_or(Kind::IoUring),
             fallback_reason: None,
         }
     }
 
-    /// The socket of a key service.
     fn kms(&mut self) -> Option<Kms> {
         let (text, origin) = self.text(&keys::DATA_KMS);
         let path = text.strip_prefix("unix:").map(|path| path.strip_prefix("//").unwrap_or(path));
@@ -398,8 +384,8 @@ impl Reader<'_> {
             Some(path) => Some(Kms::new(path.into())),
             None if text.is_empty() => None,
             None => {
-                let why = keys::DATA_KMS.shape.invalid();
-                self.reject(&keys::DATA_KMS, &text, origin, why);
+                let reason = keys::DATA_KMS.value_type.invalid();
+                self.reject(&keys::DATA_KMS, &text, origin, reason);
                 None
             }
         }
@@ -409,11 +395,11 @@ impl Reader<'_> {
         let port = self.integer(&keys::PORT) as u16;
         let http = self.addresses(&keys::ADDRESS, port).unwrap_or_default();
         let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
-        let own = self.addresses(&keys::GRPC_ADDRESS, grpc_port);
+        let grpc = self.addresses(&keys::GRPC_ADDRESS, grpc_port);
         let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
         Settings {
             function_mode: function_mode::read(self),
-            grpc: own.unwrap_or_else(as_http),
+            grpc: grpc.unwrap_or_else(as_http),
             console: self.console(&http, [port, grpc_port]),
             http,
             context_path: self.context_path(&keys::CONTEXT_PATH),
@@ -437,7 +423,7 @@ impl Reader<'_> {
             consistency: consistency::read(self),
             memory: memory::read(self),
             address_server: None,
-            listed: None,
+            address_server_list: None,
             tls: TlsSettings::default(),
             xds: XdsSettings::default(),
             #[cfg(feature = "ai")]
@@ -517,8 +503,9 @@ impl Reader<'_> {
             Ok(proxies) => proxies,
             Err(error) => {
                 let error: std::net::AddrParseError = error;
-                let why = format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.shape.allowed());
-                self.reject(&keys::TRUSTED_PROXIES, &value, origin, why);
+                let reason =
+                    format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.value_type.allowed());
+                self.reject(&keys::TRUSTED_PROXIES, &value, origin, reason);
                 Vec::new()
             }
         }
@@ -530,9 +517,9 @@ impl Reader<'_> {
         match parts.map(|part| Network::parse(part).ok_or(part)).collect() {
             Ok(targets) => targets,
             Err(part) => {
-                let allowed = keys::PROBE_TARGETS.shape.allowed();
-                let why = format!("invalid network '{part}'; allowed: {allowed}");
-                self.reject(&keys::PROBE_TARGETS, &value, origin, why);
+                let allowed = keys::PROBE_TARGETS.value_type.allowed();
+                let reason = format!("invalid network '{part}'; allowed: {allowed}");
+                self.reject(&keys::PROBE_TARGETS, &value, origin, reason);
                 Vec::new()
             }
         }
@@ -563,23 +550,23 @@ impl Reader<'_> {
 
     /// The configured value of a key, if it is valid. An invalid value is reported here, once.
     fn configured(&mut self, key: &Key) -> Option<(String, Origin)> {
-        let is_path = matches!(key.shape, ValueType::Text(what) if what.ends_with(" file"));
+        let is_path = matches!(key.value_type, ValueType::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
             // Errors about a file name its path, which here may be a private key.
             Ok(Some((value, origin))) if is_path && value.contains("-----BEGIN") => {
-                let why = "inline PEM is not supported; allowed: the path of a file".to_owned();
-                self.reject(key, &value, origin, why);
+                let reason = "inline PEM is not supported; allowed: the path of a file".to_owned();
+                self.reject(key, &value, origin, reason);
                 None
             }
-            Ok(Some((value, origin))) if key.shape.fits(&value) => Some((value, origin)),
+            Ok(Some((value, origin))) if key.value_type.fits(&value) => Some((value, origin)),
             Ok(Some((value, origin))) => {
-                let why = key.shape.invalid();
-                self.reject(key, &value, origin, why);
+                let reason = key.value_type.invalid();
+                self.reject(key, &value, origin, reason);
                 None
             }
             Ok(None) => None,
-            Err(refusal) => {
-                self.push(refusal);
+            Err(error) => {
+                self.push(error);
                 None
             }
         }
@@ -628,40 +615,42 @@ impl Reader<'_> {
         if value.is_empty() {
             return None;
         }
-        let mut found = Vec::new();
+        let mut addresses = Vec::new();
         for part in list::entries(&value) {
-            let before = found.len();
+            let before = addresses.len();
             for ip in resolve(part) {
                 let address = SocketAddr::new(ip, port);
-                if !found.contains(&address) {
-                    found.push(address);
+                if !addresses.contains(&address) {
+                    addresses.push(address);
                 }
             }
-            if found.len() == before && resolve(part).is_empty() {
-                let why = format!("{part} is neither an IP address nor a resolvable host name");
-                self.reject(key, &value, origin.clone(), why);
+            if addresses.len() == before && resolve(part).is_empty() {
+                let reason = format!("{part} is neither an IP address nor a resolvable host name");
+                self.reject(key, &value, origin.clone(), reason);
             }
         }
-        if found.len() > ADDRESSES_MAX {
-            let why =
-                format!("too many addresses ({}); allowed: at most {ADDRESSES_MAX}", found.len());
-            self.reject(key, &value, origin, why);
+        if addresses.len() > ADDRESSES_MAX {
+            let reason = format!(
+                "too many addresses ({}); allowed: at most {ADDRESSES_MAX}",
+                addresses.len()
+            );
+            self.reject(key, &value, origin, reason);
         }
-        Some(found)
+        Some(addresses)
     }
 
     /// The console's port is opened on the hosts of the HTTP port. If both ports are the same, no
     /// listener is needed, because the HTTP port serves these paths too.
     fn console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
-        let given = self.configured(&keys::CONSOLE_PORT);
+        let configured = self.configured(&keys::CONSOLE_PORT);
         let context_path = self.context_path(&keys::CONSOLE_PATH);
         let deployment = self.text(&keys::DEPLOYMENT).0;
         let port = self.integer(&keys::CONSOLE_PORT) as u16;
-        if let Some((value, origin)) = &given
+        if let Some((value, origin)) = &configured
             && port == others[1]
         {
-            let why = "conflicts with the gRPC port; allowed: any other port".to_owned();
-            self.reject(&keys::CONSOLE_PORT, value, origin.clone(), why);
+            let reason = "conflicts with the gRPC port; allowed: any other port".to_owned();
+            self.reject(&keys::CONSOLE_PORT, value, origin.clone(), reason);
         }
         let wants_mcp = deployment.eq_ignore_ascii_case("serverWithMcp");
         if wants_mcp {
@@ -673,17 +662,17 @@ impl Reader<'_> {
             return None;
         }
         let addresses = http.iter().map(|at| SocketAddr::new(at.ip(), port)).collect();
-        Some(ConsoleSettings { addresses, is_explicit: given.is_some(), context_path })
+        Some(ConsoleSettings { addresses, is_explicit: configured.is_some(), context_path })
     }
 
     fn context_path(&mut self, key: &Key) -> String {
         let (value, origin) = self.text(key);
         let path = value.trim_matches('/');
-        let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
-        if !path.bytes().all(fine) || path.split('/').any(|part| part == "..") {
-            let why =
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
+        if !path.bytes().all(is_allowed) || path.split('/').any(|part| part == "..") {
+            let reason =
                 "invalid path; allowed: letters, digits, '-', '.', '_', '~' and '/'".to_owned();
-            self.reject(key, &value, origin, why);
+            self.reject(key, &value, origin, reason);
             return String::new();
         }
         if path.is_empty() { String::new() } else { format!("/{path}") }
@@ -703,16 +692,16 @@ impl Reader<'_> {
         match cpu_list(&value) {
             Some(list) if list.iter().all(|cpu| cpus.contains(cpu)) => list,
             Some(_) => {
-                let why =
+                let reason =
                     format!("unavailable CPU: this process may run on CPUs {}", format_cpus(cpus));
-                self.reject(&keys::CORES, &value, origin, why);
+                self.reject(&keys::CORES, &value, origin, reason);
                 Vec::new()
             }
             None => {
-                let ValueType::Text(allowed) = keys::CORES.shape else { return Vec::new() };
-                let why =
+                let ValueType::Text(allowed) = keys::CORES.value_type else { return Vec::new() };
+                let reason =
                     format!("invalid value; allowed: {allowed}, at most {CORES_MAX}, each once");
-                self.reject(&keys::CORES, &value, origin, why);
+                self.reject(&keys::CORES, &value, origin, reason);
                 Vec::new()
             }
         }
@@ -721,8 +710,8 @@ impl Reader<'_> {
     fn log_filter(&mut self) -> Option<String> {
         let (value, origin) = self.configured(&keys::LOG)?;
         if let Err(error) = tracing_subscriber::EnvFilter::builder().parse(&value) {
-            let why = format!("{error}; allowed: levels such as info or warn,nacre=debug");
-            self.reject(&keys::LOG, &value, origin, why);
+            let reason = format!("{error}; allowed: levels such as info or warn,nacre=debug");
+            self.reject(&keys::LOG, &value, origin, reason);
         }
         Some(value)
     }
@@ -735,8 +724,8 @@ pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
     if let Ok(ip) = bare.parse() {
         return vec![ip];
     }
-    let found = nacre_runtime::executor::resolve_blocking(name, 0).unwrap_or_default();
-    found.iter().map(SocketAddr::ip).collect()
+    let addresses = nacre_runtime::executor::resolve_blocking(name, 0).unwrap_or_default();
+    addresses.iter().map(SocketAddr::ip).collect()
 }
 
 /// Parses `0,1`, `0-3` or `0,2-3`: ascending, without duplicates, at most [`CORES_MAX`].

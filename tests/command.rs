@@ -153,7 +153,7 @@ fn busy_console_port_is_fatal_only_if_configured() {
     let (status, log) = server.stop("TERM");
     assert!(status.success() && log.contains("console="), "{log}");
 
-    let taken = TcpListener::bind((sandbox.host.as_str(), 8080)).expect("it is free again");
+    let occupied = TcpListener::bind((sandbox.host.as_str(), 8080)).expect("it is free again");
     let server = sandbox.serve(&[]);
     assert_eq!(server.get(state).status, 200, "on the HTTP port as well");
     let (status, log) = server.stop("TERM");
@@ -162,7 +162,7 @@ fn busy_console_port_is_fatal_only_if_configured() {
 
     let explicit = ["-D", "nacos.console.port=8080"];
     assert_fails(&sandbox.run(&explicit), 6, "nacos.console.port");
-    drop(taken);
+    drop(occupied);
     let server = sandbox.serve(&explicit);
     assert_eq!(server.get_from(8080, state).status, 200);
     assert!(server.stop("TERM").0.success());
@@ -236,8 +236,8 @@ fn tuning_reports_host_settings_and_exits() {
     let backlog = std::fs::read_to_string("/proc/sys/net/core/somaxconn").expect("Linux");
     let line = text.lines().find(|line| line.contains("net.core.somaxconn")).expect("its line");
     assert!(line.contains(&format!("  {}  ", backlog.trim())), "{line}");
-    let wants = text.contains("CHANGE") || text.contains("TOO LITTLE");
-    assert_eq!(output.status.code(), Some(i32::from(wants)), "{text}");
+    let needs_change = text.contains("CHANGE") || text.contains("TOO LITTLE");
+    assert_eq!(output.status.code(), Some(i32::from(needs_change)), "{text}");
     assert!(text.contains("Memory for 1000 clients"), "{text}");
     // No host has the memory for so many clients.
     let output = tuning("1000000000000");

@@ -98,7 +98,7 @@ on_both! {
     no_author_hides_a_change_from_history
 }
 
-/// MySQL only: PostgreSQL's client library does this by itself.
+/// MySQL only: PostgreSQL's client library already tries every address.
 #[test]
 fn mysql_tries_every_address_of_the_host() {
     with_tables(Kind::MariaDb, every_address_of_the_host_is_tried);

@@ -25,7 +25,7 @@ const DEFAULT_OPERATIONS: usize = 3;
 const DEFAULT_JOBS: usize = 3;
 const LOG_LINES: usize = 30;
 
-fn number(name: &str, default: usize) -> usize {
+fn env_number(name: &str, default: usize) -> usize {
     let parse = |text: String| text.parse().unwrap_or_else(|_| panic!("{name} must be a number"));
     std::env::var(name).map_or(default, parse)
 }
@@ -56,11 +56,11 @@ fn explore(seed: u64, operations: usize) -> bool {
         ));
         return true;
     }
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut run = Run::new(&plan, old_binary.filter(|_| plan.upgrades));
     let failure = match catch_unwind(AssertUnwindSafe(|| run.execute(&plan.actions))) {
         Ok(Ok(summary)) => {
-            report(&format!("seed {seed} passed in {:.0?}: {summary}", began.elapsed()));
+            report(&format!("seed {seed} passed in {:.0?}: {summary}", started_at.elapsed()));
             return true;
         }
         Ok(Err(violation)) => violation.to_string(),
@@ -86,11 +86,11 @@ fn explore(seed: u64, operations: usize) -> bool {
 
 #[test]
 fn operator_actions_and_faults_preserve_the_invariants() {
-    let operations = number("NACRE_EXPLORER_OPERATIONS", DEFAULT_OPERATIONS);
+    let operations = env_number("NACRE_EXPLORER_OPERATIONS", DEFAULT_OPERATIONS);
     let (queue, failed) = (Mutex::new(seeds().into_iter()), Mutex::new(Vec::new()));
     let next = || queue.lock().expect("a lock").next();
     std::thread::scope(|scope| {
-        for _ in 0..number("NACRE_EXPLORER_JOBS", DEFAULT_JOBS).max(1) {
+        for _ in 0..env_number("NACRE_EXPLORER_JOBS", DEFAULT_JOBS).max(1) {
             scope.spawn(|| {
                 while let Some(seed) = next() {
                     if !explore(seed, operations) {

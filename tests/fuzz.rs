@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nacre_mutator::fuzz;
-use nacre_node::cluster::hello::{Hello, View};
+use nacre_node::cluster::hello::{ClusterView, Hello};
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::control::Control;
 use nacre_shards::distro::item::{self, Origin, Run};
@@ -39,7 +39,7 @@ fn peer_messages() -> Vec<Vec<u8>> {
     let origin = Origin { core: 1, slot: 2, generation: 3 };
     let batch = Publication::Batch([host.clone(), host.clone()].into());
     let put = Bytes::from(item::put(&service, origin, 9, &batch));
-    let held =
+    let retained =
         Control::Retained { run: Run { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
     let packed = item::pack(&vec![(7, put.clone()), (8, item::removed(&service, origin).into())]);
     let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
@@ -48,18 +48,18 @@ fn peer_messages() -> Vec<Vec<u8>> {
         version: 2,
         address: "a:1".to_owned(),
         incarnation: 1,
-        list: 2,
+        list_checksum: 2,
         identity: None,
         is_settled: true,
         clients: 3,
-        serves: true,
-        view: View { leader: Some("b:2".to_owned()), ..View::default() },
+        is_serving: true,
+        view: ClusterView { leader: Some("b:2".to_owned()), ..ClusterView::default() },
     };
     let mut corpus = vec![
         put.to_vec(),
         item::released(&service, "10.0.0.1", 80),
         item::clock(1),
-        held.to_item(1).1.to_vec(),
+        retained.to_item(1).1.to_vec(),
         message::encode(vec![packed.clone().into()], &[]).to_vec(),
         packed,
         forwarding::encode(&CheckedCall::Heartbeat { service, address, register }),
@@ -91,7 +91,7 @@ fn commands() -> Vec<Vec<u8>> {
     let limits = b"\x05\x0a\x64\x90\x4e\x00";
     let (config, service) = (b"\x01d\x01g\x01n", b"\x01n\x01g\x01s");
     let content = [&[0; 17][..], b"\x04yaml\0\0\0\0\0\0\0\0\0\x03a\"b"].concat();
-    let places = b"\x01\x0810.0.0.1\x50\x07DEFAULT\x07";
+    let addresses = b"\x01\x0810.0.0.1\x50\x07DEFAULT\x07";
     let mut corpus = vec![
         [b"\x01\x01", &limits[..], config, b"\0", &content].concat(),
         [b"\x01\x02", &limits[..], config, b"\0\x01u\x01a"].concat(),
@@ -101,7 +101,7 @@ fn commands() -> Vec<Vec<u8>> {
     ];
     for kind in 1..10 {
         corpus.push([&[1, 16, kind][..], b"\x01u\x05n:*:*\x02"].concat());
-        for rest in [INSTANCE, places, b"\0\x01\0\x02{}\x02{}", b"\x02\0\0\x01\x02{}"] {
+        for rest in [INSTANCE, addresses, b"\0\x01\0\x02{}\x02{}", b"\x02\0\0\x01\x02{}"] {
             corpus.push([&[1, 17, kind][..], service, rest].concat());
         }
     }

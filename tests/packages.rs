@@ -1,6 +1,6 @@
-//! What users install: the Debian package on a machine of its own, the container image, the
-//! Compose files, the Helm chart, a whole release, manual pages and completions.
-//! See `packages/README.md`.
+//! Tests of the distributed artifacts: the Debian package on an isolated machine, the container
+//! image, the Compose files, the Helm chart, a full release, man pages and completions. See
+//! `packages/README.md`.
 
 mod quick_start;
 
@@ -80,18 +80,18 @@ fn debian_package_installs_upgrades_and_uninstalls() {
     fs::rename(package, inputs.join("new.deb")).expect("moved");
     fs::rename(dir.path().join("old.deb"), inputs.join("old.deb")).expect("moved");
     fs::copy(repository("tests/packages/debian_steps"), inputs.join("steps")).expect("copied");
-    let done = Command::new("timeout")
+    let output = Command::new("timeout")
         .arg("300")
         .arg(repository("tests/packages/machine"))
         .arg(&inputs)
         .output()
         .expect("it runs");
     let log = fs::read_to_string(inputs.join("log")).unwrap_or_default();
-    assert!(done.status.success(), "{}\n{log}{}", done.status, text(&done.stderr));
+    assert!(output.status.success(), "{}\n{log}{}", output.status, text(&output.stderr));
 }
 
 /// Runs a Python script of this directory in its own network namespace.
-fn containers(python: &Path, script: &str, arguments: &[&Path]) {
+fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "timeout", "300"]).arg(python);
     run(command.arg(repository("tests/packages").join(script)).args(arguments));
@@ -105,12 +105,12 @@ fn the_image_runs_with_the_variables_of_nacos() {
     let dir = Directory::new("image");
     let image = package("image", &dir);
     for kind in ["oci-archive", "docker-archive"] {
-        let seen = run(Command::new("skopeo")
+        let config = run(Command::new("skopeo")
             .args(["inspect", "--config"])
             .arg(format!("{kind}:{}", image.display())));
-        assert!(seen.contains("\"65532:65532\""), "{seen}");
+        assert!(config.contains("\"65532:65532\""), "{config}");
     }
-    containers(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
+    run_in_netns(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
 }
 
 /// The directory with helm and the validator.
@@ -128,7 +128,7 @@ fn tools() -> Option<PathBuf> {
     }
 }
 
-fn rendered(tools: &Path, arguments: &[&str]) -> String {
+fn render_chart(tools: &Path, arguments: &[&str]) -> String {
     let mut helm = Command::new(tools.join("helm/bin/helm"));
     run(helm.args(["template", "nacre"]).arg(repository("tuning/packages/chart")).args(arguments))
 }
@@ -149,7 +149,7 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     let plain = fs::read_to_string(repository("tuning/packages/kubernetes.yaml")).expect("it");
     let (comment, plain) = plain.split_once("---\n").expect("manifests");
     assert!(comment.starts_with('#'));
-    let as_shipped = rendered(&tools, &[]);
+    let as_shipped = render_chart(&tools, &[]);
     assert_eq!(as_shipped.split_once("---\n").expect("manifests").1, plain, "render it again");
 
     let dir = Directory::new("chart");
@@ -159,7 +159,7 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     for (arguments, seccomp) in
         [(&[][..], "RuntimeDefault"), (&ring[..], "Localhost"), (&jobs[..], "RuntimeDefault")]
     {
-        let manifests = rendered(&tools, arguments);
+        let manifests = render_chart(&tools, arguments);
         assert!(manifests.contains(&format!("type: {seccomp}")), "{manifests}");
         fs::write(&path, manifests).expect("written");
         for version in ["1.25", "1.37"] {
@@ -169,7 +169,7 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     }
     let image = package("image", &dir);
     let (python, helm) = (tools.join("python/bin/python"), tools.join("helm/bin/helm"));
-    containers(&python, "containers.py", &[Path::new("cluster"), &image, &helm, &repository("")]);
+    run_in_netns(&python, "containers.py", &[Path::new("cluster"), &image, &helm, &repository("")]);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
     let Some(tools) = tools() else { return };
     let dir = Directory::new("compose");
     let image = package("image", &dir);
-    containers(&tools.join("python/bin/python"), "compose.py", &[&image, &repository("")]);
+    run_in_netns(&tools.join("python/bin/python"), "compose.py", &[&image, &repository("")]);
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn the_chart_supports_all_namespaces_and_dns() {
     let Some(tools) = tools() else { return };
     let values = "kubernetes.import=true,kubernetes.namespaces={shop=prod,*=public},\
                   dns.enabled=true,dns.networks={10.0.0.0/8},dns.namespaces={public}";
-    let manifests = rendered(&tools, &["--set", values]);
+    let manifests = render_chart(&tools, &["--set", values]);
     for expected in [
         "nacre.kubernetes.namespaces=shop=prod,*=public",
         "kind: ClusterRole\n",
@@ -265,10 +265,11 @@ fn the_chart_supports_all_namespaces_and_dns() {
 fn completions_work_and_man_pages_are_generated() {
     let dir = Directory::new("documents");
     let script = run(Command::new(nacre_testkit::server::binary()).args(["completions", "bash"]));
-    let ask = "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
+    let completion =
+        "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
     // The script is longer than an argument may be.
     let file = dir.path().join("complete.bash");
-    fs::write(&file, format!("{script}\n{ask}")).expect("the script");
+    fs::write(&file, format!("{script}\n{completion}")).expect("the script");
     let completed = run(Command::new("bash").arg(&file));
     assert_eq!(completed, "status\n");
     run(Command::new(nacre_testkit::server::binary()).arg("man").arg(dir.path()));

@@ -101,9 +101,9 @@ fn grpcurl_uses_tls_and_is_rejected_without_a_certificate() {
     let server = Server::start_with(&borrowed(&certificates.mutual_grpc()));
     let address = format!("localhost:{}", server.grpc_address().port());
     let file = |name| certificates.path(name);
-    let [authority, own, key] = [file("authority"), file("client"), file("client-key")];
-    let trust = ["-max-time", "5", "-cacert", &authority];
-    let identity = ["-cert", &own, "-key", &key];
+    let [ca, cert, key] = [file("authority"), file("client"), file("client-key")];
+    let trust = ["-max-time", "5", "-cacert", &ca];
+    let identity = ["-cert", &cert, "-key", &key];
     let target = [&address, "grpc.health.v1.Health/Check"];
     let (is_ok, output) = run("grpcurl", &[&trust[..], &identity, &target].concat());
     assert!(is_ok && output.contains(r#""status": "SERVING""#), "{output}");
@@ -121,8 +121,8 @@ fn h2load_succeeds(arguments: &[&str]) {
     let (is_ok, output) = run("h2load", arguments);
     let all = format!("{REQUESTS} succeeded, 0 failed, 0 errored, 0 timeout");
     assert!(is_ok && output.contains(&all), "h2load {arguments:?}:\n{output}");
-    let answered = format!("status codes: {REQUESTS} 2xx, 0 3xx, 0 4xx, 0 5xx");
-    assert!(output.contains(&answered), "h2load {arguments:?}:\n{output}");
+    let statuses = format!("status codes: {REQUESTS} 2xx, 0 3xx, 0 4xx, 0 5xx");
+    assert!(output.contains(&statuses), "h2load {arguments:?}:\n{output}");
 }
 
 #[test]
@@ -152,8 +152,8 @@ fn h2load_loads_health_and_calls() {
 fn grpcurl(server: &Server, method: &str, request: &str) -> (bool, String) {
     let address = server.grpc_address().to_string();
     let proto = proto();
-    let (folder, file) = proto.rsplit_once('/').expect("a path with a folder");
-    let schema = ["-plaintext", "-max-time", "20", "-import-path", folder, "-proto", file];
+    let (dir, file) = proto.rsplit_once('/').expect("a path with a folder");
+    let schema = ["-plaintext", "-max-time", "20", "-import-path", dir, "-proto", file];
     let call = ["-format", "text", "-d", request, &address, method];
     run("grpcurl", &[&schema[..], &call].concat())
 }
@@ -187,24 +187,24 @@ fn grpcurl_finds_the_services_by_reflection() {
     }
     let server = Server::start();
     let address = server.grpc_address().to_string();
-    let ask = |more: &[&str]| {
+    let query = |more: &[&str]| {
         let (is_ok, output) = run("grpcurl", &[&["-plaintext", "-max-time", "20"], more].concat());
         assert!(is_ok, "{more:?}: {output}");
         output
     };
-    let services = ask(&[&address, "list"]);
+    let services = query(&[&address, "list"]);
     for service in ["BiRequestStream", "Request", "grpc.health.v1.Health"] {
         assert!(services.lines().any(|line| line == service), "{services}");
     }
-    assert!(ask(&[&address, "describe", "Payload"]).contains(".google.protobuf.Any body = 3;"));
-    let health = ask(&[&address, "grpc.health.v1.Health/Check"]);
+    assert!(query(&[&address, "describe", "Payload"]).contains(".google.protobuf.Any body = 3;"));
+    let health = query(&[&address, "grpc.health.v1.Health/Check"]);
     assert!(health.contains(r#""status": "SERVING""#), "{health}");
     let request = ["-d", r#"{"service": "no.Such"}"#, &address, "grpc.health.v1.Health/Check"];
     let (is_ok, output) = run("grpcurl", &[&["-plaintext"], &request[..]].concat());
     assert!(!is_ok && output.contains("NotFound"), "{output}");
 
-    let silent = Server::start_with(&["-D", "nacre.grpc.reflection=false"]);
-    let address = silent.grpc_address().to_string();
+    let no_reflection = Server::start_with(&["-D", "nacre.grpc.reflection=false"]);
+    let address = no_reflection.grpc_address().to_string();
     let (is_ok, output) = run("grpcurl", &["-plaintext", &address, "list"]);
     assert!(!is_ok && output.contains("does not support the reflection API"), "{output}");
 }
@@ -233,8 +233,8 @@ fn health_watcher_is_notified_of_shutdown() {
     assert!(next_status().is_some_and(|line| line.contains(r#""SERVING""#)));
     server.send_sigterm();
     assert!(next_status().is_some_and(|line| line.contains(r#""NOT_SERVING""#)));
-    let ended = server.wait_exit(Duration::from_secs(60));
-    assert!(ended.is_some_and(|status| status.success()));
+    let exit = server.wait_exit(Duration::from_secs(60));
+    assert!(exit.is_some_and(|status| status.success()));
     watcher.wait().expect("its stream has ended");
 }
 

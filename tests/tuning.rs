@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 /// The nice value of background threads.
 const BACKGROUND_NICE: &str = "10";
 
-/// Exports after which a thread with that nice value must have been seen.
+/// The maximum number of exports until a thread with that nice value must appear.
 const EXPORTS: usize = 100;
 
 /// System calls that container engines block by default and `seccomp/nacre.json` allows.
@@ -133,21 +133,21 @@ fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     let output = String::from_utf8_lossy(&status.stdout);
     assert!(output.contains("epoll: io_uring is blocked by a seccomp profile"), "{output}");
 
-    let refused = Command::new(tuning("seccomp/try"))
+    let rejected = Command::new(tuning("seccomp/try"))
         .arg(&profile)
         .arg(env!("CARGO_BIN_EXE_nacre"))
         .args(["-D", "nacre.engine=io_uring", "--data"])
         .arg(target_file("refused"))
         .output()
         .expect("it starts");
-    let output = String::from_utf8_lossy(&refused.stderr);
-    assert_eq!(refused.status.code(), Some(EXIT_UNSUPPORTED_HOST), "{output}");
+    let output = String::from_utf8_lossy(&rejected.stderr);
+    assert_eq!(rejected.status.code(), Some(EXIT_UNSUPPORTED_HOST), "{output}");
     assert!(output.contains("--security-opt seccomp="), "{output}");
     fs::remove_file(&profile).expect("it was there");
 }
 
 /// The sets of system calls that systemd knows, by name.
-fn sets() -> HashMap<String, Vec<String>> {
+fn syscall_sets() -> HashMap<String, Vec<String>> {
     let output = Command::new("systemd-analyze").arg("syscall-filter").output().expect("it runs");
     let output = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut sets: HashMap<String, Vec<String>> = HashMap::new();
@@ -175,7 +175,7 @@ fn systemd_filter_allows_lowering_thread_priority() {
     if !has_programs(&["python3", "cc", "systemd-analyze"]) {
         return;
     }
-    let sets = sets();
+    let sets = syscall_sets();
     let mut allowed = calls("@default", &sets);
     for line in unit_values("SystemCallFilter") {
         let (names, is_denied) = match line.strip_prefix('~') {
@@ -203,7 +203,7 @@ fn the_unit_starts_when_the_network_is_up_and_the_clock_is_set() {
     for setting in ["Wants", "After"] {
         let targets = unit_values(setting).join(" ");
         for target in ["network-online.target", "time-sync.target"] {
-            assert!(targets.split(' ').any(|known| known == target), "{setting}={targets}");
+            assert!(targets.split(' ').any(|listed| listed == target), "{setting}={targets}");
         }
     }
 }

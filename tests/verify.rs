@@ -103,18 +103,18 @@ fn corrupt_byte_is_reported_with_its_file() {
     data.run_node();
     for name in ["log.wal", "state.redb"] {
         let path = data.0.join(DIR).join(name);
-        let whole = fs::read(&path).unwrap();
+        let original = fs::read(&path).unwrap();
         // The middle of the 78th command, in both files.
         let run = [77_u8; 500];
-        let at = whole.windows(run.len()).position(|window| window == run).unwrap();
-        let mut flipped = whole.clone();
+        let at = original.windows(run.len()).position(|window| window == run).unwrap();
+        let mut flipped = original.clone();
         flipped[at + 100] ^= 4;
         fs::write(&path, &flipped).unwrap();
         let verified = data.tool(&["verify"]);
         assert_eq!(verified.status.code(), Some(1), "{}", text(&verified));
         assert!(text(&verified).contains(name), "{}", text(&verified));
         assert!(text(&verified).contains("What to do"), "{}", text(&verified));
-        fs::write(&path, &whole).unwrap();
+        fs::write(&path, &original).unwrap();
     }
     assert_eq!(data.tool(&["verify"]).status.code(), Some(0));
 }
@@ -124,11 +124,11 @@ fn garbage_is_reported_without_a_crash() {
     let data = DataDir::new("nonsense");
     data.run_node();
     let path = data.0.join(DIR).join("state.redb");
-    let whole = fs::read(&path).unwrap();
-    let noise: Vec<u8> = (0..whole.len()).map(|at| (at * 31 % 251) as u8).collect();
-    let mut half = whole.clone();
+    let original = fs::read(&path).unwrap();
+    let noise: Vec<u8> = (0..original.len()).map(|at| (at * 31 % 251) as u8).collect();
+    let mut half = original.clone();
     half[4_096..].copy_from_slice(&noise[4_096..]);
-    for bytes in [&noise[..], &half, &whole[..whole.len() / 2], &whole[..100], b""] {
+    for bytes in [&noise[..], &half, &original[..original.len() / 2], &original[..100], b""] {
         fs::write(&path, bytes).unwrap();
         let verified = data.tool(&["verify"]);
         assert_eq!(verified.status.code(), Some(1), "{}", text(&verified));
@@ -144,10 +144,10 @@ fn missing_or_locked_directory_exits_with_2() {
     fs::create_dir_all(&data.0).unwrap();
     assert_eq!(data.tool(&["verify"]).status.code(), Some(2), "no files");
     data.run_node();
-    let held = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
-    let refused = data.tool(&["inspect"]);
-    assert_eq!(refused.status.code(), Some(2));
-    assert!(text(&refused).contains("in use"), "{}", text(&refused));
-    drop(held);
+    let lock = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
+    let rejected = data.tool(&["inspect"]);
+    assert_eq!(rejected.status.code(), Some(2));
+    assert!(text(&rejected).contains("in use"), "{}", text(&rejected));
+    drop(lock);
     assert_eq!(data.tool(&["inspect"]).status.code(), Some(0));
 }

@@ -7,7 +7,7 @@ static LIVE_BYTES: AtomicUsize = AtomicUsize::new(0);
 static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
 
 /// To be used as a benchmark's `#[global_allocator]`.
-pub struct Counting;
+pub struct CountingAllocator;
 
 /// The sum of requested bytes that are not freed yet. What the allocator adds by rounding (up to an
 /// eighth) is not included.
@@ -15,7 +15,6 @@ pub fn live_bytes() -> usize {
     LIVE_BYTES.load(Relaxed)
 }
 
-/// The number of allocations since the start.
 pub fn allocations() -> usize {
     ALLOCATIONS.load(Relaxed)
 }
@@ -23,7 +22,7 @@ pub fn allocations() -> usize {
 // SAFETY: every call is passed to `System` unchanged, which fulfils the contract. Counting modifies
 // only two atomics.
 #[allow(unsafe_code)]
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         LIVE_BYTES.fetch_add(layout.size(), Relaxed);
         ALLOCATIONS.fetch_add(1, Relaxed);

@@ -7,7 +7,6 @@
 use crate::alloc::allocations;
 use std::fs;
 
-/// Repeats of each measurement.
 const REPEATS: usize = 9;
 
 /// Minimum CPU time of a repeat, because the kernel may count it in ticks of 4 ms.
@@ -18,7 +17,6 @@ const REPEAT_NS: u64 = 200_000_000;
 /// for the difference in calls.
 const TIMES: &str = "NACRE_BENCH_TIMES";
 
-/// CPU time of this thread in nanoseconds.
 pub fn cpu_ns() -> u64 {
     let stat = fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
     let ran = stat.split(' ').next().expect("three numbers");
@@ -28,7 +26,7 @@ pub fn cpu_ns() -> u64 {
 /// Runs the benchmarks that are named on the command line, or all if none is named.
 pub struct Gauge {
     filters: Vec<String>,
-    over: usize,
+    over_budget: usize,
 }
 
 impl Gauge {
@@ -36,7 +34,7 @@ impl Gauge {
     pub fn from_arguments() -> Self {
         let words = std::env::args().skip(1);
         let gauge =
-            Self { filters: words.filter(|word| !word.starts_with('-')).collect(), over: 0 };
+            Self { filters: words.filter(|word| !word.starts_with('-')).collect(), over_budget: 0 };
         println!("{:34} {:>9} {:>19} {:>8} {:>7}", "", "ns", "least-most", "allocs", "budget");
         gauge
     }
@@ -45,47 +43,47 @@ impl Gauge {
     /// prints nanoseconds and allocations per call, the budget, and whether it was met.
     pub fn measure(
         &mut self,
-        what: &str,
+        name: &str,
         budget_ns: u64,
         times: usize,
         mut run: impl FnMut(usize),
     ) {
-        if !self.filters.is_empty() && !self.filters.iter().any(|word| what.contains(word)) {
+        if !self.filters.is_empty() && !self.filters.iter().any(|word| name.contains(word)) {
             return;
         }
         if let Some(fixed) = std::env::var(TIMES).ok().and_then(|times| times.parse().ok()) {
             (0..fixed).for_each(&mut run);
-            return println!("{what:34} run {fixed} times");
+            return println!("{name:34} run {fixed} times");
         }
         let mut each = Vec::with_capacity(REPEATS);
         let (mut counted, mut done) = (Vec::new(), 0);
         for repeat in 0..=REPEATS {
-            let (before, began, from) = (allocations(), cpu_ns(), done);
-            while cpu_ns() - began < REPEAT_NS {
+            let (before, started, from) = (allocations(), cpu_ns(), done);
+            while cpu_ns() - started < REPEAT_NS {
                 (done..done + times).for_each(&mut run);
                 done += times;
             }
             // The first repeat only warms up tables and caches.
             if repeat > 0 {
                 let count = (done - from) as f64;
-                each.push((cpu_ns() - began) as f64 / count);
+                each.push((cpu_ns() - started) as f64 / count);
                 counted.push((allocations() - before) as f64 / count);
             }
         }
         each.sort_by(f64::total_cmp);
-        let (least, median, most) = (each[0], each[REPEATS / 2], each[REPEATS - 1]);
-        let spread = format!("{least:.1}-{most:.1}");
+        let (min, median, max) = (each[0], each[REPEATS / 2], each[REPEATS - 1]);
+        let spread = format!("{min:.1}-{max:.1}");
         // Reading the clock allocates too, but too little to be visible.
         let allocs = counted.iter().sum::<f64>() / REPEATS as f64;
         let is_over = median > budget_ns as f64;
-        self.over += usize::from(is_over);
+        self.over_budget += usize::from(is_over);
         let verdict = if is_over { "OVER" } else { "ok" };
-        println!("{what:34} {median:9.1} {spread:>19} {allocs:8.2} {budget_ns:7} {verdict}");
+        println!("{name:34} {median:9.1} {spread:>19} {allocs:8.2} {budget_ns:7} {verdict}");
     }
 
     /// Prints whether all budgets were met.
-    pub fn verdict(&self) {
-        match self.over {
+    pub fn print_summary(&self) {
+        match self.over_budget {
             0 => println!("all within their budgets"),
             over => println!("{over} over budget"),
         }

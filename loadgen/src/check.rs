@@ -6,60 +6,67 @@
 use nacre_client::envelope;
 use nacre_proto::client::response::Response;
 
-/// Valid responses that are remembered, most recent first: one per service or page in rotation.
-const KNOWN_MAX: usize = 64;
+/// Maximum number of cached valid responses, most recent first: one per service or page in
+/// rotation.
+const CACHED_MAX: usize = 64;
 
-/// Of longer responses only the last one is remembered.
-const KNOWN_BYTES_MAX: usize = 16 << 10;
+/// Of responses longer than this, only the last one is cached.
+const CACHED_BYTES_MAX: usize = 16 << 10;
 
 /// An additional check of the body of a successful response.
-pub type Test = Box<dyn Fn(&[u8]) -> Result<(), String>>;
+pub type BodyCheck = Box<dyn Fn(&[u8]) -> Result<(), String>>;
 
 /// Checks responses and counts the wrong ones.
 pub struct ResponseChecker {
     /// `None` if the responses are not a `Payload`.
     kind: Option<&'static str>,
-    test: Test,
-    known: Vec<Vec<u8>>,
-    known_long: Option<Vec<u8>>,
+    test: BodyCheck,
+    cached: Vec<Vec<u8>>,
+    cached_long: Option<Vec<u8>>,
     wrong: u64,
     first_wrong: Option<String>,
 }
 
 impl ResponseChecker {
     /// Accepts responses of this type whose body passes `test`.
-    pub fn new(kind: &'static str, test: Test) -> Self {
+    pub fn new(kind: &'static str, test: BodyCheck) -> Self {
         Self { kind: Some(kind), ..Self::raw(test) }
     }
 
     /// Accepts the messages of another protocol that pass `test`.
-    pub fn raw(test: Test) -> Self {
-        Self { kind: None, test, known: Vec::new(), known_long: None, wrong: 0, first_wrong: None }
+    pub fn raw(test: BodyCheck) -> Self {
+        Self {
+            kind: None,
+            test,
+            cached: Vec::new(),
+            cached_long: None,
+            wrong: 0,
+            first_wrong: None,
+        }
     }
 
-    /// Accepts successful responses of this type.
     pub fn success(kind: &'static str) -> Self {
         Self::new(kind, Box::new(|_| Ok(())))
     }
 
     /// Checks one `Payload`.
     pub fn check(&mut self, message: &[u8]) -> bool {
-        if let Some(at) = self.known.iter().position(|known| known == message) {
+        if let Some(at) = self.cached.iter().position(|cached| cached == message) {
             if at > 0 {
-                self.known.swap(at, at - 1);
+                self.cached.swap(at, at - 1);
             }
             return true;
         }
-        if self.known_long.as_deref() == Some(message) {
+        if self.cached_long.as_deref() == Some(message) {
             return true;
         }
         match self.decode(message) {
             Ok(()) => {
-                if message.len() <= KNOWN_BYTES_MAX {
-                    self.known.truncate(KNOWN_MAX - 1);
-                    self.known.push(message.to_vec());
+                if message.len() <= CACHED_BYTES_MAX {
+                    self.cached.truncate(CACHED_MAX - 1);
+                    self.cached.push(message.to_vec());
                 } else {
-                    self.known_long = Some(message.to_vec());
+                    self.cached_long = Some(message.to_vec());
                 }
                 true
             }
@@ -107,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_success_of_the_right_type_passes() {
+    fn accepts_only_successful_responses_of_expected_type() {
         let mut checker = ResponseChecker::success("HealthCheckResponse");
         let good = payload("HealthCheckResponse", r#"{"resultCode":200}"#);
         assert!(checker.check(&good) && checker.check(&good));
@@ -126,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_body_is_tested_for_each_new_text() {
+    fn checks_each_distinct_body() {
         let test = |body: &[u8]| {
             let list: ServiceListResponse = serde_json::from_slice(body).unwrap();
             if list.count == 2 { Ok(()) } else { Err(format!("count {}", list.count)) }

@@ -1,6 +1,6 @@
 //! The command line, and the runs against each target.
 
-mod crowds;
+mod fleets;
 mod loads;
 mod results;
 
@@ -40,19 +40,19 @@ enum Task {
     /// One service with many subscribers: how long a change takes to reach each of them
     Fanout(loads::Fanout),
     /// Complete clients: one instance, one subscription, keep-alives; checks their lists at the end
-    Fleet(crowds::Fleet),
+    Fleet(fleets::Fleet),
     /// Clients with several registrations and subscriptions, whose metadata changes
-    Churn(crowds::Churn),
+    Churn(fleets::Churn),
     /// Opens and closes connections: what the kernel still holds of them afterwards
     Closes(loads::Closes),
     /// The server restarts: how long it takes until the last client is complete again
-    Reconnect(crowds::Reconnect),
+    Reconnect(fleets::Reconnect),
     /// A cluster loses a node: whether live instances stay listed while its clients fail over
-    NodeLoss(crowds::NodeLoss),
+    NodeLoss(fleets::NodeLoss),
     /// A rolling deployment of one large service, and its effect on other services
-    Rolling(crowds::Rolling),
+    Rolling(fleets::Rolling),
     /// The clients of fleet, which also send queries, list requests and short registrations
-    Mixed(crowds::Mixed),
+    Mixed(fleets::Mixed),
     /// Configurations: publishes, queries, listening, notifications
     Config(loads::Config),
     /// Acquires and releases locks of nacre or etcd: throughput, or the handover of one lock
@@ -67,11 +67,11 @@ enum Task {
 }
 
 #[derive(Args)]
-struct Common {
+struct CommonArgs {
     /// NAME=HOST:PORT with the HTTP port (gRPC is +1000), or NAME=HOST:PORT,HOST:PORT,... for the
     /// nodes of a cluster; several targets take turns, round by round
     #[arg(long = "target", default_value = "nacre=127.0.0.1:8848", value_parser = parse_target)]
-    targets: Vec<Address>,
+    targets: Vec<TargetAddress>,
     /// Process of each target's server, in order, as a number or @FILE: adds its CPU and memory to
     /// the report. The processes of a cluster are separated by commas, and their figures added
     #[arg(long = "server-pid")]
@@ -96,19 +96,19 @@ struct Common {
 }
 
 #[derive(Clone)]
-struct Address {
+struct TargetAddress {
     name: String,
     grpc: SocketAddr,
     other_nodes: Vec<SocketAddr>,
 }
 
-fn parse_target(text: &str) -> Result<Address, String> {
+fn parse_target(text: &str) -> Result<TargetAddress, String> {
     let (name, list) = text.split_once('=').unwrap_or(("server", text));
     let mut nodes = list.split(',').map(parse_node).collect::<Result<Vec<_>, _>>()?;
     if nodes.len() > NODES_MAX {
         return Err(format!("{} nodes; at most {NODES_MAX} are supported", nodes.len()));
     }
-    Ok(Address { name: name.to_owned(), grpc: nodes.remove(0), other_nodes: nodes })
+    Ok(TargetAddress { name: name.to_owned(), grpc: nodes.remove(0), other_nodes: nodes })
 }
 
 /// The gRPC address of a node with this HTTP address.
@@ -137,7 +137,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 impl Arguments {
-    /// Runs the command; true when no fault was found.
+    /// Runs the command; true when no check failed.
     pub fn run(self) -> io::Result<bool> {
         interrupt::install_handler()?;
         match self.task {
@@ -168,11 +168,11 @@ fn print(text: &str) -> io::Result<()> {
     }
 }
 
-impl Common {
+impl CommonArgs {
     /// Runs a scenario against each target, as often as requested, then prints and stores the
     /// reports. Every second round runs the targets in reverse order, so that none always profits
     /// from a warm machine.
-    fn each(
+    fn run_rounds(
         &self,
         scenario: &str,
         mut run: impl FnMut(&Target, usize) -> io::Result<Report>,
@@ -185,15 +185,15 @@ impl Common {
                 order.reverse();
             }
             for at in order {
-                if interrupt::is_interrupted() && reports.iter().any(|of| !of.is_empty()) {
+                if interrupt::is_interrupted() && reports.iter().any(|runs| !runs.is_empty()) {
                     break;
                 }
                 let report = run(&self.target(at)?, round)?;
                 print(&report.text())?;
-                clean &= report.is_clean();
-                if let Some(folder) = &self.out {
+                clean &= report.is_success();
+                if let Some(dir) = &self.out {
                     let name = format!("{}-{scenario}-{round}", self.targets[at].name);
-                    report.write(folder, &name)?;
+                    report.write(dir, &name)?;
                 }
                 reports[at].push(report);
             }
@@ -228,7 +228,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn durations_and_targets() {
+    fn parses_durations_and_targets() {
         assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(parse_duration("1.5s"), Ok(Duration::from_millis(1_500)));
         assert_eq!(parse_duration("67us"), Ok(Duration::from_micros(67)));
@@ -236,7 +236,7 @@ mod tests {
         for bad in ["", "s", "5h", "-1s", "1.2.3s"] {
             assert!(parse_duration(bad).is_err(), "{bad}");
         }
-        let target = parse_target("a=127.0.0.1:8848").unwrap_or_else(|why| panic!("{why}"));
+        let target = parse_target("a=127.0.0.1:8848").unwrap_or_else(|error| panic!("{error}"));
         assert_eq!((target.name.as_str(), target.grpc.port()), ("a", 9_848));
         assert!(parse_target("127.0.0.1:65000").is_err());
         let cluster = parse_target("a=127.0.0.1:1,127.0.0.2:2").unwrap_or_else(|it| panic!("{it}"));

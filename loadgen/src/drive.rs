@@ -52,21 +52,19 @@ impl EventContext<'_> {
     }
 }
 
-/// Handles the events of a run.
 pub trait Scenario {
-    /// An event of one client.
-    fn event(&mut self, cx: EventContext<'_>, event: Event<'_>);
+    fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>);
 
     /// A client's connection is closed or could not be opened. [`EventLoop::reopen`] opens it
     /// again, but not from within this call.
-    fn lost(&mut self, client: u32, now_ns: u64) {
+    fn on_lost(&mut self, client: u32, now_ns: u64) {
         let _ = (client, now_ns);
     }
 }
 
 /// Socket state that is not part of the session.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Link {
+struct SocketState {
     connected: bool,
     sending: bool,
     dirty: bool,
@@ -88,7 +86,7 @@ pub struct EventLoop {
     script: Script,
     sessions: Vec<Session>,
     layer: TlsLayer,
-    links: Vec<Link>,
+    links: Vec<SocketState>,
     dirty: Vec<u32>,
     epoch: Instant,
     now_ns: u64,
@@ -173,7 +171,6 @@ impl EventLoop {
         (std::mem::take(&mut self.lost_count), std::mem::take(&mut self.lost))
     }
 
-    /// Bytes sent and received so far.
     pub fn traffic(&self) -> Traffic {
         self.traffic
     }
@@ -243,7 +240,7 @@ impl EventLoop {
         while self.opened < until && self.connecting < CONNECTING_MAX {
             self.sessions.push(Session::new(&mut self.script));
             let node = self.target.first_node(self.opened);
-            self.links.push(Link { node, ..Link::default() });
+            self.links.push(SocketState { node, ..SocketState::default() });
             self.opened += 1;
             self.connect(self.opened - 1);
         }
@@ -272,7 +269,8 @@ impl EventLoop {
         assert!(self.links[at].closed, "only what is lost is opened again");
         self.sessions[at] = Session::new(&mut self.script);
         // The client may still be in the list of those with output.
-        self.links[at] = Link { dirty: self.links[at].dirty, node, ..Link::default() };
+        self.links[at] =
+            SocketState { dirty: self.links[at].dirty, node, ..SocketState::default() };
         self.connect(at);
     }
 
@@ -287,7 +285,7 @@ impl EventLoop {
 
     /// Serves the clients until the other threads have reached the same point.
     pub fn barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
-        self.target.team.clone().barrier(|| self.turn(team::POLL, scenario))
+        self.target.team.clone().barrier(|| self.turn(team::POLL_INTERVAL, scenario))
     }
 
     /// One turn: sends, waits at most `wait`, reads the clock, handles the events.
@@ -306,7 +304,7 @@ impl EventLoop {
         self.reap(scenario, &mut closing);
         for client in closing {
             self.engine.close(client);
-            scenario.lost(client, self.now_ns);
+            scenario.on_lost(client, self.now_ns);
         }
         Ok(())
     }
@@ -322,7 +320,7 @@ impl EventLoop {
             let session = &mut self.sessions[client as usize];
             let has_output = session.has_output() || self.layer.has_output(client);
             if link.connected && !link.sending && !link.closed && has_output {
-                let output = self.layer.seal(client, session.take_output());
+                let output = self.layer.encrypt(client, session.take_output());
                 if output.is_empty() {
                     self.script.recycle(output);
                     continue;
@@ -359,18 +357,18 @@ impl EventLoop {
                 engine::Event::Received(_) if link.closed => return,
                 engine::Event::Received(bytes) => {
                     traffic.received_bytes += bytes.len() as u64;
-                    let mut each =
+                    let mut on_event =
                         |session: &mut Session, script: &mut Script, event: Event<'_>| {
                             if matches!(event, Event::Ready) {
                                 *ready += 1;
                                 *connecting -= 1;
                             }
                             let cx = EventContext { client, now_ns, poll_gap_ns, session, script };
-                            scenario.event(cx, event);
+                            scenario.on_event(cx, event);
                         };
-                    match layer.open(client, bytes) {
+                    match layer.decrypt(client, bytes) {
                         Ok(bytes) => {
-                            let outcome = session.receive(bytes, script, &mut each);
+                            let outcome = session.receive(bytes, script, &mut on_event);
                             outcome.err().map(|fault| fault.to_string())
                         }
                         Err(error) => Some(error.to_string()),
@@ -381,8 +379,8 @@ impl EventLoop {
             };
             if let Some(reason) = reason {
                 if !std::mem::replace(&mut link.closed, true) {
-                    let counted = if session.is_ready() { &mut *ready } else { &mut *connecting };
-                    *counted -= 1;
+                    let counter = if session.is_ready() { &mut *ready } else { &mut *connecting };
+                    *counter -= 1;
                     // No completion follows for a send that was in progress.
                     *sending -= usize::from(std::mem::take(&mut link.sending));
                     *lost_count += 1;
@@ -413,8 +411,8 @@ impl EventLoop {
             return false;
         }
         let is_ready = self.sessions[at].is_ready();
-        let counted = if is_ready { &mut self.ready } else { &mut self.connecting };
-        *counted -= 1;
+        let counter = if is_ready { &mut self.ready } else { &mut self.connecting };
+        *counter -= 1;
         self.sending -= usize::from(std::mem::take(&mut self.links[at].sending));
         self.engine.close(client);
         true
@@ -436,7 +434,7 @@ impl EventLoop {
     }
 }
 
-fn mark_dirty(links: &mut [Link], dirty: &mut Vec<u32>, client: u32) {
+fn mark_dirty(links: &mut [SocketState], dirty: &mut Vec<u32>, client: u32) {
     let link = &mut links[client as usize];
     if !link.dirty {
         link.dirty = true;

@@ -29,9 +29,8 @@ const RING_SOCKETS: usize = 19_000;
 const RING_SOCKETS_MAX: usize = 1 << 20;
 
 /// File descriptors of the process that count towards nofile besides a ring's sockets.
-const OWN_FILES: usize = 256;
+const RESERVED_FDS: usize = 256;
 
-/// An event of a socket.
 #[derive(Debug)]
 pub enum Event<'a> {
     /// The TCP handshake is complete, and receiving has begun.
@@ -50,18 +49,18 @@ pub struct Engine {
     rings: Vec<Ring>,
     ring_sockets: usize,
     /// Readable when any ring except the first has completions. The thread waits in the first ring.
-    others: Option<OwnedFd>,
+    other_rings_epoll: Option<OwnedFd>,
 }
 
 impl Engine {
     /// Creates enough rings for `sockets` sockets. None is connected yet.
     pub fn new(sockets: usize) -> io::Result<Self> {
         require_io_uring()?;
-        let nofile = nofile()?;
-        let ring_sockets = if nofile >= sockets + OWN_FILES {
+        let nofile = nofile_limit()?;
+        let ring_sockets = if nofile >= sockets + RESERVED_FDS {
             sockets.clamp(1, RING_SOCKETS_MAX)
         } else {
-            RING_SOCKETS.min(nofile.saturating_sub(OWN_FILES)).max(1)
+            RING_SOCKETS.min(nofile.saturating_sub(RESERVED_FDS)).max(1)
         };
         Self::with_ring_size(ring_sockets, sockets)
     }
@@ -74,10 +73,9 @@ impl Engine {
             rings.push(Ring::new(left.min(ring_sockets), at == 0)?);
         }
         let others = if count > 1 { Some(completion_epoll(&rings[1..])?) } else { None };
-        Ok(Self { rings, ring_sockets, others })
+        Ok(Self { rings, ring_sockets, other_rings_epoll: others })
     }
 
-    /// The number of rings.
     pub fn ring_count(&self) -> usize {
         self.rings.len()
     }
@@ -111,7 +109,7 @@ impl Engine {
         for ring in &mut *rest {
             busy |= ring.submit()?;
         }
-        if let Some(others) = &self.others {
+        if let Some(others) = &self.other_rings_epoll {
             first.poll_others(others.as_raw_fd());
         }
         first.submit_and_wait(if busy { Duration::ZERO } else { timeout })?;
@@ -121,12 +119,12 @@ impl Engine {
         Ok(())
     }
 
-    /// Calls `each` with every event that has arrived. The buffers of [`Event::Received`] are
+    /// Calls `on_event` with every event that has arrived. The buffers of [`Event::Received`] are
     /// reused afterwards.
-    pub fn reap(&mut self, mut each: impl FnMut(u32, Event<'_>)) {
+    pub fn reap(&mut self, mut on_event: impl FnMut(u32, Event<'_>)) {
         for (at, ring) in self.rings.iter_mut().enumerate() {
             let base = (at * self.ring_sockets) as u32;
-            ring.reap(|slot, event| each(base + slot, event));
+            ring.reap(|slot, event| on_event(base + slot, event));
         }
     }
 
@@ -148,7 +146,7 @@ pub fn require_io_uring() -> io::Result<()> {
 }
 
 /// The soft limit of open files.
-fn nofile() -> io::Result<usize> {
+fn nofile_limit() -> io::Result<usize> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the pointer is to a live rlimit that the call fills.
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) } != 0 {
@@ -201,9 +199,9 @@ mod tests {
         }
         let mut connected = 0;
         while connected < 128 {
-            let began = clock::now();
+            let started = clock::now();
             engine.wait(LONG).unwrap();
-            assert!(began.elapsed() < LONG, "slept with {connected} of 128 connected");
+            assert!(started.elapsed() < LONG, "slept with {connected} of 128 connected");
             engine.reap(|_, event| match event {
                 Event::Connected => connected += 1,
                 other => panic!("{other:?}"),

@@ -44,8 +44,8 @@ const RING_DEPTH: usize = 1_024;
 /// glommio 0.9 parks with runnable tasks if its preemption timer expires just before it would run
 /// them, as when the thread is descheduled. A long timer makes that rare, and a periodic wake-up
 /// ends such a stall. Our tasks wait for I/O often enough to need no preemption.
-const PREEMPT: Duration = Duration::from_secs(2);
-const WAKE_UP: Duration = Duration::from_millis(100);
+const PREEMPT_TIMER: Duration = Duration::from_secs(2);
+const WAKE_UP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The `errorCode` of a request on a connection that the server has not registered yet.
 const UNREGISTERED: i32 = 301;
@@ -58,12 +58,12 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
     // glommio would panic.
     engine::require_io_uring()?;
     let builder = LocalExecutorBuilder::new(Placement::Unbound);
-    let executor = builder.io_memory(0).ring_depth(RING_DEPTH).preempt_timer(PREEMPT).make();
+    let executor = builder.io_memory(0).ring_depth(RING_DEPTH).preempt_timer(PREEMPT_TIMER).make();
     let executor =
         executor.map_err(|it| io::Error::other(format!("cannot start glommio: {it}")))?;
     let wake_ups = async {
         loop {
-            sleep(WAKE_UP).await;
+            sleep(WAKE_UP_INTERVAL).await;
         }
     };
     executor.run(future::or(work, wake_ups))
@@ -73,20 +73,22 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
 pub async fn barrier(team: &Team) -> io::Result<()> {
     team.arrive();
     while !team.all_arrived()? {
-        sleep(team::POLL).await;
+        sleep(team::POLL_INTERVAL).await;
     }
     Ok(())
 }
 
-/// Fails if `work` takes longer than `time`.
 pub async fn timeout<T>(
-    time: Duration,
-    what: &str,
+    limit: Duration,
+    operation: &str,
     work: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     let expiry = async {
-        sleep(time).await;
-        Err(io::Error::new(io::ErrorKind::TimedOut, format!("{what} timed out after {time:?}")))
+        sleep(limit).await;
+        Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("{operation} timed out after {limit:?}"),
+        ))
     };
     future::or(work, expiry).await
 }
@@ -126,7 +128,7 @@ impl Connection {
 
     /// Connects and sets up a naming client, which passes each push to `on_push` and acknowledges
     /// it.
-    pub async fn nacos(
+    pub async fn open_nacos(
         address: SocketAddr,
         on_push: impl FnMut(&Envelope<'_>) + 'static,
     ) -> io::Result<Self> {
@@ -148,7 +150,7 @@ impl Connection {
         loop {
             match self.error_code(Script::message(&HealthCheckRequest::default())).await? {
                 None => return Ok(()),
-                Some(UNREGISTERED) => sleep(team::POLL).await,
+                Some(UNREGISTERED) => sleep(team::POLL_INTERVAL).await,
                 Some(code) => return Err(rejected(code)),
             }
         }

@@ -3,7 +3,7 @@
 /// Shifts of each round, four steps in turn (RFC 1321, 3.4).
 const SHIFTS: [[u32; 4]; 4] = [[7, 12, 17, 22], [5, 9, 14, 20], [4, 11, 16, 23], [6, 10, 15, 21]];
 
-const START: [u32; 4] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
+const INITIAL_STATE: [u32; 4] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
 
 /// Bytes of a block, and bytes that must fit after the text in the last one.
 const BLOCK_BYTES: usize = 64;
@@ -22,10 +22,10 @@ impl Default for Md5 {
 impl Md5 {
     /// The sum in lower-case hexadecimal, as Nacos writes it.
     pub fn hex(&self, text: &[u8]) -> String {
-        let mut state = START;
+        let mut state = INITIAL_STATE;
         let whole = text.len() / BLOCK_BYTES * BLOCK_BYTES;
         for block in text[..whole].chunks_exact(BLOCK_BYTES) {
-            self.block(&mut state, block);
+            self.process_block(&mut state, block);
         }
         let mut tail = text[whole..].to_vec();
         tail.push(0x80);
@@ -34,13 +34,13 @@ impl Md5 {
         }
         tail.extend_from_slice(&(text.len() as u64 * 8).to_le_bytes());
         for block in tail.chunks_exact(BLOCK_BYTES) {
-            self.block(&mut state, block);
+            self.process_block(&mut state, block);
         }
         let bytes = state.iter().flat_map(|word| word.to_le_bytes());
         bytes.map(|byte| format!("{byte:02x}")).collect()
     }
 
-    fn block(&self, state: &mut [u32; 4], block: &[u8]) {
+    fn process_block(&self, state: &mut [u32; 4], block: &[u8]) {
         let word = |at: usize| {
             let bytes = &block[4 * at..4 * at + 4];
             u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])

@@ -14,7 +14,7 @@ enum Source {
     /// A file with the current process id, read at each measurement.
     File(PathBuf),
     /// The nodes of a cluster, whose values are added.
-    Several(Vec<Probe>),
+    Cluster(Vec<Probe>),
     /// The calling thread, and the memory of its process.
     Thread,
 }
@@ -33,7 +33,7 @@ impl Probe {
     pub fn parse(text: &str) -> io::Result<Self> {
         if text.contains(',') {
             let probes = text.split(',').map(Self::parse).collect::<io::Result<_>>()?;
-            return Ok(Self(Source::Several(probes)));
+            return Ok(Self(Source::Cluster(probes)));
         }
         if let Some(path) = text.strip_prefix('@') {
             let probe = Self(Source::File(path.into()));
@@ -44,22 +44,20 @@ impl Probe {
         Self::from_pid(text.parse().map_err(wrong)?)
     }
 
-    /// This process.
     pub fn current_process() -> Self {
         Self(Source::Dir("/proc/self".to_owned()))
     }
 
-    /// The thread that reads the values.
     pub fn current_thread() -> Self {
         Self(Source::Thread)
     }
 
     fn proc_dir(&self) -> io::Result<String> {
         match &self.0 {
-            Source::Dir(folder) => Ok(folder.clone()),
+            Source::Dir(dir) => Ok(dir.clone()),
             Source::File(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
             Source::Thread => Ok("/proc/thread-self".to_owned()),
-            Source::Several(_) => Err(io::Error::other("several processes have no one folder")),
+            Source::Cluster(_) => Err(io::Error::other("several processes have no one folder")),
         }
     }
 
@@ -70,7 +68,7 @@ impl Probe {
     }
 
     /// Time that its threads were ready to run but waited for a core.
-    pub fn starved_ns(&self) -> io::Result<u64> {
+    pub fn run_queue_wait_ns(&self) -> io::Result<u64> {
         self.schedstat(1)
     }
 
@@ -79,7 +77,7 @@ impl Probe {
             text.split_whitespace().nth(field).and_then(|ns| ns.parse::<u64>().ok()).unwrap_or(0)
         };
         match &self.0 {
-            Source::Several(all) => return all.iter().map(|it| it.schedstat(field)).sum(),
+            Source::Cluster(all) => return all.iter().map(|it| it.schedstat(field)).sum(),
             Source::Thread => {
                 return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
             }
@@ -98,9 +96,8 @@ impl Probe {
         Ok(sum)
     }
 
-    /// Resident memory in bytes.
     pub fn resident_bytes(&self) -> io::Result<u64> {
-        if let Source::Several(all) = &self.0 {
+        if let Source::Cluster(all) = &self.0 {
             return all.iter().map(Self::resident_bytes).sum();
         }
         let status = fs::read_to_string(format!("{}/status", self.proc_dir()?))?;

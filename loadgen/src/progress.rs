@@ -9,7 +9,6 @@ const REDRAW_NS: u64 = 200_000_000;
 /// Interval between plain lines, and the time before the first.
 const LINE_NS: u64 = 5_000_000_000;
 
-/// Width of the bar in characters.
 const BAR_COLUMNS: u64 = 30;
 
 /// The progress of work with a known number of steps, shown on standard error.

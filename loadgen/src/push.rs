@@ -15,7 +15,7 @@ pub fn request_id(body: &[u8]) -> Option<&str> {
 }
 
 /// The bytes before and after the id, which are equal for all subscribers of one list.
-pub fn around_id(body: &[u8]) -> (&[u8], &[u8]) {
+pub fn split_around_id(body: &[u8]) -> (&[u8], &[u8]) {
     match id_range(body) {
         Some((start, end)) => (&body[..start], &body[end..]),
         None => (body, &[]),
@@ -78,11 +78,11 @@ mod tests {
             format!(r#"{{"a":"{long}","requestId":"17","b":"{long}"}}"#),
         ] {
             assert_eq!(request_id(body.as_bytes()), Some("17"), "{body}");
-            let (before, after) = around_id(body.as_bytes());
+            let (before, after) = split_around_id(body.as_bytes());
             assert_eq!([before, b"17", after].concat(), body.as_bytes());
         }
         assert_eq!(request_id(b"{}"), None);
-        assert_eq!(around_id(b"{}"), (&b"{}"[..], &b""[..]));
+        assert_eq!(split_around_id(b"{}"), (&b"{}"[..], &b""[..]));
         assert_eq!(request_id(br#"{"requestId":"1"#), None);
     }
 

@@ -6,7 +6,7 @@ pub mod curve;
 pub mod file;
 mod merge;
 
-use crate::series::{Series, TimeSlice, latencies};
+use crate::series::{Series, TimeSlice, latency_histogram};
 use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub struct Report {
     figures: Map<String, Value>,
     histograms: Vec<(&'static str, Vec<TimeSlice>)>,
     notes: Vec<String>,
-    faults: Vec<String>,
+    failures: Vec<String>,
 }
 
 /// A line of the table.
@@ -56,7 +56,7 @@ impl Report {
             figures: Map::new(),
             histograms: Vec::new(),
             notes: Vec::new(),
-            faults: Vec::new(),
+            failures: Vec::new(),
         }
     }
 
@@ -71,7 +71,6 @@ impl Report {
         self.add_line(label, text, Source::Figure(name.to_owned()));
     }
 
-    /// Adds a count.
     pub fn count(&mut self, name: &str, value: u64, label: &str) {
         self.hidden_figure(name, value as f64);
         self.add_line(label, value.to_string(), Source::Count(name.to_owned()));
@@ -118,7 +117,7 @@ impl Report {
         name: &'static str,
         label: &str,
         total: &Histogram<u64>,
-        stretches: Vec<TimeSlice>,
+        slices: Vec<TimeSlice>,
     ) {
         if total.is_empty() {
             return;
@@ -129,7 +128,7 @@ impl Report {
         }
         let text = points.map(|(name, ns)| format!("{name} {}", human_ns(ns))).join("  ");
         self.add_line(label, text, Source::Series(name));
-        self.histograms.push((name, stretches));
+        self.histograms.push((name, slices));
     }
 
     /// Adds a remark that does not make the run a failure.
@@ -137,14 +136,13 @@ impl Report {
         self.notes.push(message);
     }
 
-    /// Adds a fault: the run counts as failed.
-    pub fn fault(&mut self, message: String) {
-        self.faults.push(message);
+    /// Records a failure: the run counts as failed.
+    pub fn fail(&mut self, message: String) {
+        self.failures.push(message);
     }
 
-    /// Whether there are no faults.
-    pub fn is_clean(&self) -> bool {
-        self.faults.is_empty()
+    pub fn is_success(&self) -> bool {
+        self.failures.is_empty()
     }
 
     /// A figure by its JSON name.
@@ -162,7 +160,6 @@ impl Report {
         self.figures.iter().filter(|(_, value)| value.is_number()).map(|(name, _)| name.as_str())
     }
 
-    /// The table.
     pub fn text(&self) -> String {
         let mut text = format!("{}\n", self.title());
         let lines = self.lines.iter().map(|line| (line.label.clone(), line.text.clone()));
@@ -170,8 +167,8 @@ impl Report {
         for note in &self.notes {
             text += &format!("  NOTE: {note}\n");
         }
-        for fault in &self.faults {
-            text += &format!("  FAULT: {fault}\n");
+        for failure in &self.failures {
+            text += &format!("  FAULT: {failure}\n");
         }
         text
     }
@@ -183,16 +180,14 @@ fn table(lines: &[(String, String)]) -> String {
     lines.iter().map(|(label, value)| format!("  {label:width$}  {value}\n")).collect()
 }
 
-/// Merges all intervals into one histogram.
-pub(crate) fn sum(slices: &[TimeSlice]) -> Histogram<u64> {
-    let mut total = latencies();
+pub(crate) fn merge_histograms(slices: &[TimeSlice]) -> Histogram<u64> {
+    let mut total = latency_histogram();
     for slice in slices {
         total.add(slice.histogram()).expect("one set of bounds");
     }
     total
 }
 
-/// Formats nanoseconds with a suitable unit.
 pub fn human_ns(ns: u64) -> String {
     match ns {
         0..1_000 => format!("{ns} ns"),
@@ -202,7 +197,6 @@ pub fn human_ns(ns: u64) -> String {
     }
 }
 
-/// Formats bytes with a suitable unit.
 pub fn human_bytes(bytes: f64) -> String {
     if bytes.abs() < 10_240.0 {
         format!("{bytes:.0} B")
@@ -218,13 +212,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_makes_a_run_unclean_and_a_note_does_not() {
+    fn failure_fails_the_run_but_note_does_not() {
         let mut report = Report::new("nacre", "test", "one thing".into());
         report.figure("x", 1.5, "an x", "1.5".into());
         report.note("look here".into());
-        assert!(report.is_clean());
-        report.fault("lost 1".into());
-        assert!(!report.is_clean() && report.text().contains("FAULT: lost 1"));
+        assert!(report.is_success());
+        report.fail("lost 1".into());
+        assert!(!report.is_success() && report.text().contains("FAULT: lost 1"));
         assert!(report.text().starts_with("nacre test: one thing\n  an x  1.5\n  NOTE: look"));
         assert_eq!(report.get("x"), Some(1.5));
     }

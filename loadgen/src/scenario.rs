@@ -1,10 +1,10 @@
 //! The scenarios, one file each.
 
 pub mod churn;
+mod clients;
 pub mod closes;
 pub mod config;
 mod costs;
-mod crowd;
 pub mod echo;
 pub mod fanout;
 pub mod feed;
@@ -24,7 +24,7 @@ use crate::probe::Probe;
 use crate::report::Report;
 use crate::team::Team;
 use crate::tls::Tls;
-use costs::Costs;
+use costs::CostSnapshot;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -81,7 +81,6 @@ impl Target {
         }
     }
 
-    /// Sets the server process to measure.
     #[must_use]
     pub fn with_probe(self, server: Probe) -> Self {
         Self { server: Some(server), ..self }
@@ -96,7 +95,6 @@ impl Target {
         1 + self.other_nodes.len()
     }
 
-    /// The gRPC address of a node.
     pub(crate) fn node(&self, node: u8) -> SocketAddr {
         usize::from(node).checked_sub(1).map_or(self.address, |other| self.other_nodes[other])
     }
@@ -117,17 +115,17 @@ impl Target {
     }
 
     /// Runs a scenario on each thread, and merges their reports.
-    fn in_threads(
+    fn run_on_threads(
         &self,
         scenario: &str,
         workload: String,
         work: impl Fn(&Self, &mut Report) -> io::Result<()> + Sync,
     ) -> io::Result<Report> {
-        self.in_team(self.threads, scenario, workload, work)
+        self.run_on_n_threads(self.threads, scenario, workload, work)
     }
 
-    /// [`Target::in_threads`] with an explicit number of threads.
-    fn in_team(
+    /// [`Target::run_on_threads`] with an explicit number of threads.
+    fn run_on_n_threads(
         &self,
         size: usize,
         scenario: &str,
@@ -151,7 +149,7 @@ impl Target {
     }
 }
 
-/// Reports lost connections, which are a fault in every scenario.
+/// Reports lost connections, which fail every scenario.
 fn report_lost(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost();
     report_losses(lost, reasons, report);
@@ -160,21 +158,22 @@ fn report_lost(drive: &EventLoop, report: &mut Report) {
 /// Like [`report_lost`], with explicit counts.
 fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
     if lost > 0 {
-        report.fault(format!("{lost} connections lost: {reasons:?}"));
+        report.fail(format!("{lost} connections lost: {reasons:?}"));
     }
 }
 
-/// Reports each count that is not zero as a fault.
+/// Reports each non-zero count as a failure.
 fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
     for (count, what) in counts.iter().filter(|(count, _)| *count > 0) {
-        report.fault(format!("{count} {what}"));
+        report.fail(format!("{count} {what}"));
     }
 }
 
-/// Reports wrong responses as a fault, with the reason of the first, or else the first failure.
+/// Reports wrong responses as a failure, with the reason of the first, or else the first call
+/// error.
 fn report_wrong(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
     if let (count @ 1.., reason) = checker.wrong() {
         let reason = reason.or(failure).unwrap_or_default();
-        report.fault(format!("{count} wrong answers, first: {reason}"));
+        report.fail(format!("{count} wrong answers, first: {reason}"));
     }
 }

@@ -17,7 +17,7 @@ const SLICES_MAX: u64 = 120;
 const SLICE_NS_MIN: u64 = 1_000_000_000;
 
 /// A histogram of nanoseconds.
-pub fn latencies() -> Histogram<u64> {
+pub fn latency_histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_NS_MAX, DIGITS).expect("constant bounds")
 }
 
@@ -37,7 +37,6 @@ pub struct TimeSlice {
 }
 
 impl TimeSlice {
-    /// Encodes a histogram.
     pub fn new(start: Duration, length: Duration, histogram: &Histogram<u64>) -> Self {
         let mut bytes = Vec::new();
         let done = V2Serializer::new().serialize(histogram, &mut bytes);
@@ -45,7 +44,6 @@ impl TimeSlice {
         Self { start, length, bytes }
     }
 
-    /// The histogram.
     pub fn histogram(&self) -> Histogram<u64> {
         Deserializer::new().deserialize(&mut self.bytes.as_slice()).expect("encoded in `new`")
     }
@@ -55,22 +53,22 @@ impl TimeSlice {
 #[derive(Debug)]
 pub struct Series {
     total: Histogram<u64>,
-    live: Histogram<u64>,
+    current: Histogram<u64>,
     finished: Vec<TimeSlice>,
     begin_ns: u64,
-    live_from_ns: u64,
-    every_ns: u64,
+    current_from_ns: u64,
+    interval_ns: u64,
 }
 
 impl Default for Series {
     fn default() -> Self {
         Self {
-            total: latencies(),
-            live: latencies(),
+            total: latency_histogram(),
+            current: latency_histogram(),
             finished: Vec::new(),
             begin_ns: 0,
-            live_from_ns: 0,
-            every_ns: SLICE_NS_MIN,
+            current_from_ns: 0,
+            interval_ns: SLICE_NS_MIN,
         }
     }
 }
@@ -79,41 +77,39 @@ impl Series {
     /// Discards what was recorded and restarts; the intervals fit a run of about this length.
     pub fn begin(&mut self, now_ns: u64, time: Duration) {
         self.total.reset();
-        self.live.reset();
+        self.current.reset();
         self.finished.clear();
-        (self.begin_ns, self.live_from_ns) = (now_ns, now_ns);
-        self.every_ns = (time.as_nanos() as u64 / SLICES_MAX).max(SLICE_NS_MIN);
+        (self.begin_ns, self.current_from_ns) = (now_ns, now_ns);
+        self.interval_ns = (time.as_nanos() as u64 / SLICES_MAX).max(SLICE_NS_MIN);
     }
 
     /// Records a latency that ended now.
     pub fn record(&mut self, now_ns: u64, latency_ns: u64) {
-        if now_ns >= self.live_from_ns + self.every_ns {
+        if now_ns >= self.current_from_ns + self.interval_ns {
             self.rotate(now_ns);
         }
-        record(&mut self.live, latency_ns);
+        record(&mut self.current, latency_ns);
         record(&mut self.total, latency_ns);
     }
 
     fn rotate(&mut self, now_ns: u64) {
-        let passed = (now_ns - self.live_from_ns) / self.every_ns * self.every_ns;
-        if !self.live.is_empty() {
-            let start = Duration::from_nanos(self.live_from_ns - self.begin_ns);
+        let passed = (now_ns - self.current_from_ns) / self.interval_ns * self.interval_ns;
+        if !self.current.is_empty() {
+            let start = Duration::from_nanos(self.current_from_ns - self.begin_ns);
             self.finished.push(TimeSlice::new(
                 start,
-                Duration::from_nanos(self.every_ns),
-                &self.live,
+                Duration::from_nanos(self.interval_ns),
+                &self.current,
             ));
-            self.live.reset();
+            self.current.reset();
         }
-        self.live_from_ns += passed;
+        self.current_from_ns += passed;
     }
 
-    /// All latencies.
     pub fn total(&self) -> &Histogram<u64> {
         &self.total
     }
 
-    /// Whether nothing was recorded.
     pub fn is_empty(&self) -> bool {
         self.total.is_empty()
     }
@@ -121,9 +117,9 @@ impl Series {
     /// All intervals that have latencies, in order. Their sum is the total.
     pub fn slices(&self) -> Vec<TimeSlice> {
         let mut all = self.finished.clone();
-        if !self.live.is_empty() {
-            let start = Duration::from_nanos(self.live_from_ns - self.begin_ns);
-            all.push(TimeSlice::new(start, Duration::from_nanos(self.every_ns), &self.live));
+        if !self.current.is_empty() {
+            let start = Duration::from_nanos(self.current_from_ns - self.begin_ns);
+            all.push(TimeSlice::new(start, Duration::from_nanos(self.interval_ns), &self.current));
         }
         all
     }
@@ -143,13 +139,13 @@ mod tests {
         let slices = series.slices();
         let starts: Vec<_> = slices.iter().map(|slice| slice.start.as_secs()).collect();
         assert_eq!(starts, [0, 1, 4]);
-        let mut sum = latencies();
+        let mut sum = latency_histogram();
         for slice in &slices {
             sum.add(slice.histogram()).unwrap();
         }
         assert_eq!(&sum, series.total());
         series.begin(20_000_000_000, Duration::from_secs(1_200));
         assert!(series.is_empty() && series.slices().is_empty());
-        assert_eq!(series.every_ns, 10_000_000_000);
+        assert_eq!(series.interval_ns, 10_000_000_000);
     }
 }

@@ -40,7 +40,6 @@ const TAG_PROBE: u32 = TAG_INTERNAL + 2;
 /// The highest stream id a client may use.
 const STREAM_MAX: u32 = 0x7fff_ffff;
 
-/// An event of a session.
 #[derive(Debug)]
 pub enum Event<'a> {
     /// Setup is complete: calls may begin.
@@ -48,12 +47,11 @@ pub enum Event<'a> {
     /// A call ended with a gRPC success. The `Payload` is not checked yet.
     Response { tag: u32, intended_ns: u64, message: &'a [u8] },
     /// A call ended without a response.
-    Failed { tag: u32, intended_ns: u64, fault: SessionError },
+    Failed { tag: u32, intended_ns: u64, error: SessionError },
     /// A message on the stream, to be acknowledged with [`Session::acknowledge`].
     Push(Envelope<'a>),
 }
 
-/// Why a call or a session failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionError {
     /// `grpc-status` other than 0, or -1 if it is missing.
@@ -103,7 +101,7 @@ struct Call {
 
 /// A header block that is still incomplete.
 #[derive(Debug)]
-struct Block {
+struct PartialHeaderBlock {
     stream: u32,
     ends_stream: bool,
     bytes: Vec<u8>,
@@ -116,7 +114,7 @@ pub struct Session {
     /// Whether the first unary header block, which has the literals, was sent.
     sent_literals: bool,
     /// Whether header blocks avoid the dynamic table, because the peer has none.
-    plain: bool,
+    no_dynamic_table: bool,
     /// A table size to announce in the next header block.
     table_update: Option<u32>,
     next_stream: u32,
@@ -131,7 +129,7 @@ pub struct Session {
     calls: Vec<Call>,
     partial: Vec<u8>,
     pushed: Vec<u8>,
-    block: Option<Box<Block>>,
+    block: Option<Box<PartialHeaderBlock>>,
     upload: Option<Box<Upload>>,
     out: Vec<u8>,
 }
@@ -146,7 +144,7 @@ impl Session {
         let mut session = Self {
             phase: Phase::Checking,
             sent_literals: false,
-            plain: false,
+            no_dynamic_table: false,
             table_update: None,
             next_stream: 1,
             push_stream: 0,
@@ -178,22 +176,18 @@ impl Session {
         session
     }
 
-    /// Whether setup is complete.
     pub fn is_ready(&self) -> bool {
         self.phase == Phase::Ready
     }
 
-    /// The number of calls in progress.
-    pub fn calls(&self) -> usize {
+    pub fn calls_in_flight(&self) -> usize {
         self.calls.len()
     }
 
-    /// Whether there are bytes to send.
     pub fn has_output(&self) -> bool {
         !self.out.is_empty() || self.uploadable_bytes() > 0
     }
 
-    /// Takes the bytes to send.
     pub fn take_output(&mut self) -> Vec<u8> {
         self.continue_upload();
         std::mem::take(&mut self.out)
@@ -222,7 +216,7 @@ impl Session {
         let stream = self.next_stream;
         self.next_stream += 2;
         self.reserve_output(script);
-        let block = script.unary_block(self.plain, self.sent_literals);
+        let block = script.unary_block(self.no_dynamic_table, self.sent_literals);
         self.sent_literals = true;
         self.put_headers(stream, block);
         if upload::is_needed(message) {
@@ -244,7 +238,7 @@ impl Session {
         self.next_stream += 2;
         self.push_window = self.stream_window;
         self.reserve_output(script);
-        let block = script.stream_block(self.plain);
+        let block = script.stream_block(self.no_dynamic_table);
         self.put_headers(self.push_stream, block);
         self.push_window -= script.setup.len() as i64;
         self.put_data(self.push_stream, 0, &script.setup);

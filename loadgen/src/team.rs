@@ -8,17 +8,17 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// How often a waiting thread checks whether the others have arrived.
-pub const POLL: Duration = Duration::from_millis(1);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// One thread's view of its team.
 #[derive(Debug, Clone)]
 pub struct Team {
     index: usize,
-    shared: Arc<Shared>,
+    shared: Arc<TeamState>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct TeamState {
     epoch: Instant,
     /// The number of barriers that each thread has reached; `usize::MAX` when it has ended.
     reached: Vec<AtomicUsize>,
@@ -42,7 +42,7 @@ impl Team {
     /// The first thread of a team of this size.
     pub fn new(size: usize) -> Self {
         let reached = (0..size.max(1)).map(|_| AtomicUsize::new(0)).collect();
-        let shared = Shared { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
+        let shared = TeamState { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
         Self { index: 0, shared: Arc::new(shared) }
     }
 
@@ -102,7 +102,7 @@ impl Team {
     }
 
     /// A prefix for the names of this thread's services.
-    pub fn name(&self, run: &str) -> String {
+    pub fn name_prefix(&self, run: &str) -> String {
         if self.size() == 1 { run.to_owned() } else { format!("{run}-t{}", self.index) }
     }
 
@@ -123,7 +123,7 @@ impl Team {
     }
 
     /// Waits for the other threads. `turn` serves this thread's clients meanwhile, for at most
-    /// [`POLL`] at a time.
+    /// [`POLL_INTERVAL`] at a time.
     pub fn barrier(&self, mut turn: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         self.arrive();
         while !self.all_arrived()? {

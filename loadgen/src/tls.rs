@@ -12,7 +12,6 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The name of HTTP/2 in ALPN.
 const ALPN_HTTP2: &[u8] = b"h2";
 
 /// The TLS client settings for one server.
@@ -87,7 +86,7 @@ impl TlsLayer {
     }
 
     /// Encrypts a session's output. The result may be empty during the handshake.
-    pub(crate) fn seal(&mut self, client: u32, mut output: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn encrypt(&mut self, client: u32, mut output: Vec<u8>) -> Vec<u8> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return output };
         connection.writer().write_all(&output).expect("it has no limit");
         output.clear();
@@ -98,7 +97,7 @@ impl TlsLayer {
     }
 
     /// Decrypts received bytes for the session.
-    pub(crate) fn open<'a>(&'a mut self, client: u32, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
+    pub(crate) fn decrypt<'a>(&'a mut self, client: u32, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return Ok(bytes) };
         let mut rest = bytes;
         self.plaintext.clear();
@@ -118,12 +117,12 @@ mod tests {
 
     #[test]
     fn file_without_a_ca_is_rejected() {
-        let wrong = |path: &str| {
-            let refused = Tls::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
-            refused.expect_err("there is no certificate").to_string()
+        let error_for = |path: &str| {
+            let result = Tls::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
+            result.expect_err("there is no certificate").to_string()
         };
         let own = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
-        assert_eq!(wrong(own), format!("{own}: no certificate is in it"));
-        assert!(wrong("/nowhere.pem").starts_with("/nowhere.pem: "));
+        assert_eq!(error_for(own), format!("{own}: no certificate is in it"));
+        assert!(error_for("/nowhere.pem").starts_with("/nowhere.pem: "));
     }
 }

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, HashMap};
 
 /// A message with a type name on the wire.
-pub trait Named: Serialize + DeserializeOwned {
+pub trait NamedMessage: Serialize + DeserializeOwned {
     /// `Metadata.type`.
     const NAME: &'static str;
 }
 
 /// Wraps a message as clients do: `headers` go into the metadata.
-pub fn payload<M: Named>(message: &M, client_ip: &str, headers: &[(&str, &str)]) -> Payload {
+pub fn payload<M: NamedMessage>(message: &M, client_ip: &str, headers: &[(&str, &str)]) -> Payload {
     let pairs = headers.iter().map(|(key, value)| ((*key).into(), (*value).into()));
     let headers: HashMap<String, String> = pairs.collect();
     let metadata = Metadata { kind: M::NAME.into(), client_ip: client_ip.into(), headers };

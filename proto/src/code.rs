@@ -15,7 +15,6 @@ macro_rules! codes {
         pub enum Code { $($(#[$doc])* $name = $number,)* }
 
         impl Code {
-            /// Every code.
             pub const ALL: &[Code] = &[$(Code::$name),*];
 
             /// The code with this number; `None` if Nacos does not use it.
@@ -50,7 +49,6 @@ impl Code {
 }
 
 codes! {
-    /// No error.
     Success = 0, "success";
     /// A message could not be serialized to JSON.
     Serialize = 100, "";
@@ -77,7 +75,6 @@ codes! {
     NoHandler = 302, "";
     /// HTTP only: this write belongs to another node.
     WriteRedirect = 307, "";
-    /// An invalid parameter.
     InvalidParam = 400, "";
     /// Not permitted. The client logs in again.
     NoRight = 403, "";
@@ -87,7 +84,6 @@ codes! {
     Conflict = 409, "";
     /// Used by HTTP only.
     ConfigAlreadyExists = 410, "";
-    /// An unexpected error.
     ServerError = 500, "";
     /// Known to the protocol, not implemented by this server.
     ServerNotImplemented = 501, "";

@@ -2,11 +2,10 @@
 
 use crate::fault::ParseError;
 use crate::form::{self, form};
-use crate::scan::Scan;
+use crate::scan::Scanner;
 use crate::text::{Pairs, Text};
 use crate::value::{Value, read_list};
 
-/// `ConfigPublishRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ConfigPublishRequest<'a> {
     pub data_id: Option<Text<'a>>,
@@ -29,7 +28,6 @@ form!(ConfigPublishRequest {
     "additionMap" => addition,
 });
 
-/// `ConfigQueryRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ConfigQueryRequest<'a> {
     pub data_id: Option<Text<'a>>,
@@ -46,7 +44,6 @@ form!(ConfigQueryRequest {
     "tag" => tag,
 });
 
-/// `ConfigRemoveRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ConfigRemoveRequest<'a> {
     pub data_id: Option<Text<'a>>,
@@ -81,7 +78,7 @@ form!(ListenContext {
 });
 
 impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(context) => Ok(Some(context)),
             // Java accepts it and fails at its first use.
@@ -90,7 +87,6 @@ impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
     }
 }
 
-/// `ConfigBatchListenRequest`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigBatchListenRequest<'a> {
     /// False stops listening; true when absent.
@@ -110,7 +106,6 @@ impl Default for ConfigBatchListenRequest<'_> {
     }
 }
 
-/// `ConfigFuzzyWatchRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ConfigFuzzyWatchRequest<'a> {
     /// `namespace>>groupPattern>>dataIdPattern`.

@@ -25,7 +25,7 @@ impl ParseError {
 
     /// Sets the member's name, unless an inner member has set it already.
     #[cold]
-    pub(crate) fn within(mut self, member: &'static str) -> Self {
+    pub(crate) fn in_member(mut self, member: &'static str) -> Self {
         self.0.member.get_or_insert(member);
         self
     }
@@ -40,7 +40,6 @@ impl ParseError {
         self.0.member
     }
 
-    /// Byte offset from the start of the body.
     pub fn offset(&self) -> usize {
         self.0.offset
     }
@@ -65,7 +64,7 @@ mod tests {
     fn message_has_reason_member_and_offset() {
         let error = ParseError::new("an integer was expected", 17);
         assert_eq!(error.to_string(), "an integer was expected, byte 17");
-        let error = error.within("port").within("instance");
+        let error = error.in_member("port").in_member("instance");
         assert_eq!(error.to_string(), "an integer was expected in 'port', byte 17");
     }
 }

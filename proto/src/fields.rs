@@ -3,9 +3,8 @@
 use crate::payload::PayloadError;
 
 /// Deepest nesting of protobuf groups that is accepted: the limit of Java and prost.
-const GROUPS_MAX: u32 = 100;
+const GROUP_DEPTH_MAX: u32 = 100;
 
-/// One field of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Field<'a> {
     pub number: u32,
@@ -41,7 +40,7 @@ impl<'a> Fields<'a> {
         if wire_type == 2 {
             return Ok(Some(Field { number, bytes: Some(self.delimited()?) }));
         }
-        self.skip(number, wire_type, GROUPS_MAX)?;
+        self.skip(number, wire_type, GROUP_DEPTH_MAX)?;
         Ok(Some(Field { number, bytes: None }))
     }
 
@@ -86,9 +85,9 @@ impl<'a> Fields<'a> {
 
     #[inline]
     fn take(&mut self, length: usize) -> Result<&'a [u8], PayloadError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(PayloadError::Truncated)?;
+        let (head, rest) = self.0.split_at_checked(length).ok_or(PayloadError::Truncated)?;
         self.0 = rest;
-        Ok(taken)
+        Ok(head)
     }
 
     /// Skips the value of a field whose tag was read. Recurses at most `depth` times.
@@ -156,8 +155,8 @@ mod tests {
     fn malformed_messages_are_rejected() {
         use PayloadError::{Malformed, TooDeep, Truncated};
         let nested = |depth| [vec![0x0b; depth], vec![0x0c; depth]].concat();
-        assert_eq!(walk(&nested(GROUPS_MAX as usize)), Ok(vec![(1, None)]));
-        assert_eq!(walk(&nested(GROUPS_MAX as usize + 1)), Err(TooDeep));
+        assert_eq!(walk(&nested(GROUP_DEPTH_MAX as usize)), Ok(vec![(1, None)]));
+        assert_eq!(walk(&nested(GROUP_DEPTH_MAX as usize + 1)), Err(TooDeep));
         assert_eq!(walk(&vec![0x0b; 1 << 20]), Err(TooDeep));
         let table: [(&[u8], PayloadError); 14] = [
             (b"\x12", Truncated),

@@ -2,17 +2,17 @@
 //! instead of a serde derive.
 
 use crate::fault::ParseError;
-use crate::scan::Scan;
+use crate::scan::Scanner;
 
 /// A struct that is read from a JSON object. Absent members keep the value of its `Default`, which
 /// is Jackson's initial value.
 pub(crate) trait Form<'a>: Default {
     /// Reads the value of one member, or skips it if the name is unknown.
-    fn member(&mut self, name: &str, scan: &mut Scan<'a>) -> Result<(), ParseError>;
+    fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError>;
 }
 
 /// Reads one object; `None` for null.
-pub(crate) fn read<'a, F: Form<'a>>(scan: &mut Scan<'a>) -> Result<Option<F>, ParseError> {
+pub(crate) fn read<'a, F: Form<'a>>(scan: &mut Scanner<'a>) -> Result<Option<F>, ParseError> {
     if scan.null()? {
         return Ok(None);
     }
@@ -23,7 +23,7 @@ pub(crate) fn read<'a, F: Form<'a>>(scan: &mut Scan<'a>) -> Result<Option<F>, Pa
 
 /// Reads a whole body; `None` for null.
 pub(crate) fn parse<'a, F: Form<'a>>(body: &'a [u8]) -> Result<Option<F>, ParseError> {
-    let mut scan = Scan::new(body)?;
+    let mut scan = Scanner::new(body)?;
     if scan.is_done() {
         return Err(scan.error("the body is empty"));
     }
@@ -37,7 +37,7 @@ macro_rules! form {
             fn member(
                 &mut self,
                 name: &str,
-                scan: &mut $crate::scan::Scan<'a>,
+                scan: &mut $crate::scan::Scanner<'a>,
             ) -> Result<(), $crate::fault::ParseError> {
                 match name {
                     $($wire => {

@@ -2,7 +2,7 @@
 
 use crate::fault::ParseError;
 use crate::form::{self, Form};
-use crate::scan::Scan;
+use crate::scan::Scanner;
 use crate::value::Value;
 
 /// Intervals of one type of health check: the value of `tcpHealthParams` and similar switches.
@@ -17,7 +17,7 @@ pub struct HealthParams {
 }
 
 impl<'a> Form<'a> for HealthParams {
-    fn member(&mut self, name: &str, scan: &mut Scan<'a>) -> Result<(), ParseError> {
+    fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError> {
         match name {
             "max" => self.max = Value::read(scan)?,
             "min" => self.min = Value::read(scan)?,
@@ -30,9 +30,6 @@ impl<'a> Form<'a> for HealthParams {
 
 impl HealthParams {
     /// Reads the value; `None` for JSON's null.
-    ///
-    /// # Errors
-    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }

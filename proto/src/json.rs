@@ -16,7 +16,7 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
     let bytes = text.as_bytes();
     let mut start = 0;
     loop {
-        let end = plain_end(bytes, start);
+        let end = find_escape(bytes, start);
         out.extend_from_slice(&bytes[start..end]);
         let Some(byte) = bytes.get(end) else { return };
         write_escape(out, *byte);
@@ -36,7 +36,7 @@ pub fn escaped_len(text: &str) -> usize {
 
 /// Reverses [`write_escaped`]; borrows when there are no escapes. For other input the result is
 /// unspecified, but it does not panic.
-pub fn unescaped(escaped: &str) -> Cow<'_, str> {
+pub fn unescape(escaped: &str) -> Cow<'_, str> {
     let Some(first) = escaped.find('\\') else { return Cow::Borrowed(escaped) };
     let mut out = String::with_capacity(escaped.len());
     out.push_str(&escaped[..first]);
@@ -82,12 +82,10 @@ fn write_escape(out: &mut Vec<u8>, byte: u8) {
     out.extend_from_slice(&[b'\\', letter]);
 }
 
-/// Appends `true` or `false`.
 pub fn write_bool(out: &mut Vec<u8>, value: bool) {
     out.extend_from_slice(if value { b"true" } else { b"false" });
 }
 
-/// Appends an integer.
 pub fn write_i64(out: &mut Vec<u8>, value: i64) {
     if value < 0 {
         out.push(b'-');
@@ -101,12 +99,12 @@ pub fn write_u64(out: &mut Vec<u8>, mut value: u64) {
     let mut at = digits.len();
     while value >= 100 {
         at -= 2;
-        digits[at..at + 2].copy_from_slice(&PAIRS[(value % 100) as usize]);
+        digits[at..at + 2].copy_from_slice(&DIGIT_PAIRS[(value % 100) as usize]);
         value /= 100;
     }
     if value >= 10 {
         at -= 2;
-        digits[at..at + 2].copy_from_slice(&PAIRS[value as usize]);
+        digits[at..at + 2].copy_from_slice(&DIGIT_PAIRS[value as usize]);
     } else {
         at -= 1;
         digits[at] = b'0' + value as u8;
@@ -115,7 +113,7 @@ pub fn write_u64(out: &mut Vec<u8>, mut value: u64) {
 }
 
 /// `00` to `99`.
-const PAIRS: [[u8; 2]; 100] = {
+const DIGIT_PAIRS: [[u8; 2]; 100] = {
     let mut pairs = [[0; 2]; 100];
     let mut number = 0;
     while number < 100 {
@@ -145,20 +143,20 @@ pub fn write_f64(out: &mut Vec<u8>, value: f64) {
     if value.is_sign_negative() {
         out.push(b'-');
     }
-    let size = value.abs();
-    if size < PLAIN_MAX && size.trunc() == size {
-        write_u64(out, size as u64);
+    let magnitude = value.abs();
+    if magnitude < PLAIN_MAX && magnitude.trunc() == magnitude {
+        write_u64(out, magnitude as u64);
         out.extend_from_slice(b".0");
-    } else if (PLAIN_MIN..PLAIN_MAX).contains(&size) {
-        write_formatted(out, format_args!("{size}"));
+    } else if (PLAIN_MIN..PLAIN_MAX).contains(&magnitude) {
+        write_formatted(out, format_args!("{magnitude}"));
     } else {
-        write_scientific(out, size);
+        write_scientific(out, magnitude);
     }
 }
 
-fn write_scientific(out: &mut Vec<u8>, size: f64) {
+fn write_scientific(out: &mut Vec<u8>, magnitude: f64) {
     let start = out.len();
-    write_formatted(out, format_args!("{size:e}"));
+    write_formatted(out, format_args!("{magnitude:e}"));
     let exponent = start + out[start..].iter().position(|byte| *byte == b'e').unwrap_or(0);
     out[exponent] = b'E';
     if exponent == start + 1 {
@@ -174,7 +172,7 @@ fn write_formatted(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
 
 /// Index of the first quote, backslash or control character at or after `at`, or the length. Checks
 /// eight bytes per step.
-pub(crate) fn plain_end(bytes: &[u8], mut at: usize) -> usize {
+pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
     const ONES: u64 = 0x0101_0101_0101_0101;
     const HIGHS: u64 = 0x8080_8080_8080_8080;
     // Only the lowest mark is exact: it is at the first byte below `limit`. Marks above it may be
@@ -226,10 +224,10 @@ mod tests {
         let all: String = (0..0x180).filter_map(char::from_u32).collect();
         for text in ["", "plain é", "a: b\nc: \"d\"\n", "\\", "\\\\n", "\u{0}\u{1f}x", &all] {
             let escaped = written(|out| write_escaped(out, text));
-            assert_eq!(unescaped(&escaped), text);
+            assert_eq!(unescape(&escaped), text);
         }
         for odd in ["\\", "\\u", "\\u00", "\\uzzzz", "\\é", "\\u00é0", "a\\q"] {
-            let _ = unescaped(odd);
+            let _ = unescape(odd);
         }
     }
 

@@ -2,11 +2,10 @@
 
 use crate::fault::ParseError;
 use crate::form::{self, form};
-use crate::scan::{Scalar, Scan};
+use crate::scan::{Scalar, Scanner};
 use crate::text::Text;
 use crate::value::Value;
 
-/// `LockOperationRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LockOperationRequest<'a> {
     pub instance: Option<LockInstance<'a>>,
@@ -42,7 +41,7 @@ form!(LockInstance {
 });
 
 impl<'a> Value<'a> for Option<LockInstance<'a>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         form::read(scan)
     }
 }
@@ -52,7 +51,7 @@ impl<'a> Value<'a> for Option<LockInstance<'a>> {
 pub struct Long(pub Option<i64>);
 
 impl<'a> Value<'a> for Long {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         let number = match scan.scalar()? {
             Scalar::Null => return Ok(Self(None)),
             Scalar::Number(number) => number.parse().ok(),

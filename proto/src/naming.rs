@@ -2,7 +2,7 @@
 
 use crate::fault::ParseError;
 use crate::form::{self, form};
-use crate::scan::Scan;
+use crate::scan::Scanner;
 use crate::text::{Pairs, Text};
 use crate::value::{Value, read_list};
 
@@ -62,13 +62,13 @@ impl Default for Instance<'_> {
 }
 
 impl<'a> Value<'a> for Option<Instance<'a>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         form::read(scan)
     }
 }
 
 impl<'a> Value<'a> for Option<Vec<Instance<'a>>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(instance) => Ok(Some(instance)),
             // Java accepts it and fails at its first use.
@@ -96,7 +96,6 @@ form!(InstanceRequest {
     "instance" => instance,
 });
 
-/// `BatchInstanceRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct BatchInstanceRequest<'a> {
     pub namespace: Option<Text<'a>>,
@@ -116,7 +115,6 @@ form!(BatchInstanceRequest {
     "instances" => instances,
 });
 
-/// `ServiceQueryRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ServiceQueryRequest<'a> {
     pub namespace: Option<Text<'a>>,
@@ -138,7 +136,6 @@ form!(ServiceQueryRequest {
     "udpPort" => udp_port,
 });
 
-/// `SubscribeServiceRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SubscribeServiceRequest<'a> {
     pub namespace: Option<Text<'a>>,
@@ -158,7 +155,6 @@ form!(SubscribeServiceRequest {
     "clusters" => clusters,
 });
 
-/// `ServiceListRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ServiceListRequest<'a> {
     pub namespace: Option<Text<'a>>,

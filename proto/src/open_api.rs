@@ -3,11 +3,11 @@
 use crate::fault::ParseError;
 use crate::form::{self, form};
 use crate::naming::Instance;
-use crate::scan::Scan;
+use crate::scan::Scanner;
 use crate::text::{Pairs, Text};
 use crate::value::Value;
 
-/// The `beat` parameter of `PUT /v1/ns/instance/beat`. Absent members hold Nacos' initial
+/// The `heartbeat` parameter of `PUT /v1/ns/instance/beat`. Absent members hold Nacos' initial
 /// values.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Beat<'a> {
@@ -36,9 +36,6 @@ impl Default for Beat<'_> {
 
 impl<'a> Beat<'a> {
     /// Reads the parameter; `None` for JSON's null.
-    ///
-    /// # Errors
-    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -59,9 +56,6 @@ form!(Selector {
 
 impl<'a> Selector<'a> {
     /// Reads the parameter; `None` for JSON's null.
-    ///
-    /// # Errors
-    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -108,20 +102,14 @@ impl Default for HealthChecker<'_> {
 
 impl<'a> HealthChecker<'a> {
     /// Reads the parameter; `None` for JSON's null.
-    ///
-    /// # Errors
-    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
 }
 
 /// The `instances` parameter of a batch update: a JSON list; `None` for null.
-///
-/// # Errors
-/// Not a JSON list of objects.
 pub fn instances(text: &str) -> Result<Option<Vec<Instance<'_>>>, ParseError> {
-    let mut scan = Scan::new(text.as_bytes())?;
+    let mut scan = Scanner::new(text.as_bytes())?;
     if scan.is_done() {
         return Err(scan.error("the list is empty"));
     }
@@ -137,8 +125,8 @@ pub fn metadata(text: &str) -> Option<Pairs<'_>> {
         let pairs = text.split(',').map(|item| {
             let (key, value) = item.split_once('=')?;
             let (key, value) = (key.trim(), value.trim());
-            let fits = !key.is_empty() && !value.is_empty() && !value.contains('=');
-            fits.then(|| (key.into(), value.into()))
+            let is_valid = !key.is_empty() && !value.is_empty() && !value.contains('=');
+            is_valid.then(|| (key.into(), value.into()))
         });
         pairs.collect::<Option<Vec<_>>>().map(Pairs)
     })
@@ -146,7 +134,7 @@ pub fn metadata(text: &str) -> Option<Pairs<'_>> {
 
 /// A JSON object of text and nothing after it. `None` for anything else.
 pub fn json_object(text: &str) -> Option<Pairs<'_>> {
-    let mut scan = Scan::new(text.as_bytes()).ok()?;
+    let mut scan = Scanner::new(text.as_bytes()).ok()?;
     if scan.is_done() || scan.peek().ok()? != b'{' {
         return None;
     }
@@ -176,9 +164,6 @@ impl<'a> DatagramAck<'a> {
     }
 
     /// Reads a datagram; `None` for JSON's null.
-    ///
-    /// # Errors
-    /// The body is not a JSON object, or a member has the wrong type.
     pub fn parse(body: &'a [u8]) -> Result<Option<Self>, ParseError> {
         form::parse(body)
     }
@@ -239,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn acks_carry_their_number_as_number_or_text() {
+    fn ack_number_parses_from_number_or_string() {
         for text in [
             r#"{"type": "push-ack", "lastRefTime":"8895867734685", "data":""}"#,
             r#"{"type":"push-ack","lastRefTime":8895867734685,"data":""}"#,

@@ -47,7 +47,6 @@ pub struct Any {
 /// looking up a header stays a short linear search.
 pub const HEADERS_MAX: usize = 256;
 
-/// Why bytes are not a valid payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PayloadError {
     /// A field or the message is shorter than its length says.
@@ -101,8 +100,8 @@ impl<'a> PayloadView<'a> {
         let mut fields = Fields(bytes);
         while let Some(field) = fields.next()? {
             match (field.number, field.bytes) {
-                (2, Some(metadata)) => headers += view.metadata(metadata)?,
-                (3, Some(any)) => view.any(any)?,
+                (2, Some(metadata)) => headers += view.merge_metadata(metadata)?,
+                (3, Some(any)) => view.merge_any(any)?,
                 _ => {}
             }
             if headers > HEADERS_MAX {
@@ -118,7 +117,7 @@ impl<'a> PayloadView<'a> {
     /// Looks up a header, ignoring case. Of several with the same name the last wins. `None` when
     /// absent.
     pub fn header(&self, name: &str) -> Option<&'a str> {
-        let entries = Entries { payload: Fields(self.bytes), metadata: Fields(&[]) };
+        let entries = RawHeaders { payload: Fields(self.bytes), metadata: Fields(&[]) };
         let found = entries
             .filter_map(|bytes| entry(bytes).ok())
             .filter(|(key, _)| key.eq_ignore_ascii_case(name.as_bytes()))
@@ -128,11 +127,11 @@ impl<'a> PayloadView<'a> {
 
     /// All headers in wire order, at most [`HEADERS_MAX`]; a repeated key is returned each time.
     pub fn headers(&self) -> Headers<'a> {
-        Headers(Entries { payload: Fields(self.bytes), metadata: Fields(&[]) })
+        Headers(RawHeaders { payload: Fields(self.bytes), metadata: Fields(&[]) })
     }
 
     /// Merges a `Metadata`; returns how many headers it has.
-    fn metadata(&mut self, bytes: &'a [u8]) -> Result<usize, PayloadError> {
+    fn merge_metadata(&mut self, bytes: &'a [u8]) -> Result<usize, PayloadError> {
         let mut headers = 0;
         let mut fields = Fields(bytes);
         while let Some(field) = fields.next()? {
@@ -149,7 +148,7 @@ impl<'a> PayloadView<'a> {
         Ok(headers)
     }
 
-    fn any(&mut self, bytes: &'a [u8]) -> Result<(), PayloadError> {
+    fn merge_any(&mut self, bytes: &'a [u8]) -> Result<(), PayloadError> {
         let mut fields = Fields(bytes);
         while let Some(field) = fields.next()? {
             match (field.number, field.bytes) {
@@ -173,9 +172,8 @@ impl fmt::Debug for PayloadView<'_> {
     }
 }
 
-/// Iterates the headers of a payload.
 #[derive(Debug, Clone)]
-pub struct Headers<'a>(Entries<'a>);
+pub struct Headers<'a>(RawHeaders<'a>);
 
 impl<'a> Iterator for Headers<'a> {
     type Item = (&'a str, &'a str);
@@ -188,12 +186,12 @@ impl<'a> Iterator for Headers<'a> {
 /// Iterates the bytes of each header. Errors are impossible here: `decode` has parsed the same
 /// bytes.
 #[derive(Debug, Clone)]
-struct Entries<'a> {
+struct RawHeaders<'a> {
     payload: Fields<'a>,
     metadata: Fields<'a>,
 }
 
-impl<'a> Iterator for Entries<'a> {
+impl<'a> Iterator for RawHeaders<'a> {
     type Item = &'a [u8];
 
     fn next(&mut self) -> Option<&'a [u8]> {
@@ -332,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn later_scalars_win_and_unknown_fields_do_not_matter() {
+    fn later_scalars_win_and_unknown_fields_are_skipped() {
         let metadata = [field(3, b"Old"), field(9, b"?"), field(3, b"New"), field(8, b"::1")];
         let any = [field(2, b"{}"), field(1, b"type"), field(4, b"\xff"), field(2, b"[]")];
         let parts = [field(1, b"\xff"), field(2, &metadata.concat()), field(3, &any.concat())];

@@ -14,11 +14,11 @@ pub const FILE_BYTES_MAX: usize = 1024 * 1024;
 
 /// One `key = value` entry, and its lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
+pub struct Property {
     /// The first line of the entry, counted from 1.
-    pub number: usize,
+    pub first_line: usize,
     /// The last line of the entry.
-    pub last: usize,
+    pub last_line: usize,
     /// The key, with escapes resolved.
     pub key: String,
     /// The value, with escapes resolved. Trailing blanks are kept, as in Java.
@@ -43,26 +43,20 @@ impl fmt::Display for PropertiesError {
 ///
 /// # Errors
 /// A malformed `\uXXXX`, which Java rejects as well.
-pub fn parse(text: &str) -> Result<Vec<Line>, PropertiesError> {
+pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
     let mut lines = Vec::new();
     for_each(text, |line| lines.push(line))?;
     Ok(lines)
 }
 
 /// Parses a config, which may begin with a byte order mark. Of duplicate keys, the last one counts.
-///
-/// # Errors
-/// As [`parse`].
 pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, PropertiesError> {
     let lines = parse(text.trim_start_matches('\u{feff}'))?;
     Ok(lines.into_iter().map(|line| (line.key, line.value)).collect())
 }
 
 /// Passes each entry to `visit`, in order.
-///
-/// # Errors
-/// As [`parse`].
-pub fn for_each(text: &str, mut visit: impl FnMut(Line)) -> Result<(), PropertiesError> {
+pub fn for_each(text: &str, mut visit: impl FnMut(Property)) -> Result<(), PropertiesError> {
     let mut rest = NaturalLines { text, number: 0 };
     while let Some((number, line)) = rest.next() {
         let start = line.trim_start_matches(is_blank);
@@ -80,9 +74,9 @@ pub fn for_each(text: &str, mut visit: impl FnMut(Line)) -> Result<(), Propertie
         }
         let (key, value) = split(&logical);
         let bad = |reason| PropertiesError { number, reason };
-        visit(Line {
-            number,
-            last: rest.number,
+        visit(Property {
+            first_line: number,
+            last_line: rest.number,
             key: unescape(key).map_err(bad)?,
             value: unescape(value).map_err(bad)?,
         });
@@ -242,7 +236,7 @@ mod tests {
     #[test]
     fn line_numbers_count_physical_lines() {
         let lines = parse("# c\na=1\\\n2\nb=3").unwrap();
-        let numbers: Vec<_> = lines.iter().map(|line| (line.number, line.last)).collect();
+        let numbers: Vec<_> = lines.iter().map(|line| (line.first_line, line.last_line)).collect();
         assert_eq!(numbers, [(2, 3), (4, 4)]);
     }
 

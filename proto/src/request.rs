@@ -11,11 +11,10 @@ use crate::naming::{
     BatchInstanceRequest, FuzzyWatchRequest, Instance, InstanceRequest, ServiceListRequest,
     ServiceQueryRequest, SubscribeServiceRequest,
 };
-use crate::scan::Scan;
+use crate::scan::Scanner;
 use crate::text::Text;
 use crate::value::LIST_ITEMS_MAX;
 
-/// The module that a request belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Module {
     /// Connections, locks, and what no module handles: served in every function mode.
@@ -169,13 +168,12 @@ macro_rules! requests {
                     Ok(form::parse(body)?.map(wrap))
                 }
                 match kind {
-                    Kind::HealthCheck => one(body, |Bare| Request::HealthCheck),
+                    Kind::HealthCheck => one(body, |EmptyRequest| Request::HealthCheck),
                     $(Kind::$variant => one(body, Request::$variant),)*
                     _ => Err(ParseError::new("this type is not a request", 0)),
                 }
             }
 
-            /// The kind this request was parsed as.
             pub fn kind(&self) -> Kind {
                 match self {
                     Request::HealthCheck => Kind::HealthCheck,
@@ -243,7 +241,7 @@ pub fn element_bytes_max(text: &[u8]) -> usize {
     const ELEMENT_BYTES: usize = 2 * size_of::<(Text<'_>, Text<'_>)>();
     let (mut objects, mut elements) = (0, 0);
     for chunk in text.chunks(usize::from(u8::MAX)) {
-        let count = |wanted: u8| chunk.iter().map(|byte| u8::from(*byte == wanted)).sum::<u8>();
+        let count = |target: u8| chunk.iter().map(|byte| u8::from(*byte == target)).sum::<u8>();
         objects += usize::from(count(b'{'));
         elements += usize::from(count(b','));
     }
@@ -350,10 +348,10 @@ const _: () = assert!(size_of::<Request<'_>>() <= 256);
 
 /// A request without members of its own.
 #[derive(Default)]
-struct Bare;
+struct EmptyRequest;
 
-impl<'a> Form<'a> for Bare {
-    fn member(&mut self, _name: &str, scan: &mut Scan<'a>) -> Result<(), ParseError> {
+impl<'a> Form<'a> for EmptyRequest {
+    fn member(&mut self, _name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError> {
         scan.skip()
     }
 }

@@ -30,14 +30,14 @@ pub(crate) enum Scalar<'a> {
 
 /// A position in a JSON text.
 #[derive(Debug)]
-pub(crate) struct Scan<'a> {
+pub(crate) struct Scanner<'a> {
     text: &'a str,
     at: usize,
 }
 
 const TRUNCATED: &str = "the JSON text is truncated";
 
-impl<'a> Scan<'a> {
+impl<'a> Scanner<'a> {
     /// Starts at the first byte. Checks UTF-8 once, for everything that is borrowed later.
     pub(crate) fn new(body: &'a [u8]) -> Result<Self, ParseError> {
         let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
@@ -49,8 +49,8 @@ impl<'a> Scan<'a> {
 
     /// An error at the current position.
     #[cold]
-    pub(crate) fn error(&self, what: &'static str) -> ParseError {
-        ParseError::new(what, self.at)
+    pub(crate) fn error(&self, reason: &'static str) -> ParseError {
+        ParseError::new(reason, self.at)
     }
 
     /// Whether only white space is left.
@@ -85,7 +85,7 @@ impl<'a> Scan<'a> {
         if self.peek()? != b'n' {
             return Ok(false);
         }
-        self.word("null")?;
+        self.literal("null")?;
         Ok(true)
     }
 
@@ -148,9 +148,9 @@ impl<'a> Scan<'a> {
         match self.peek()? {
             b'"' => Ok(Scalar::Text(self.string()?)),
             b'-' | b'0'..=b'9' => Ok(Scalar::Number(self.number()?)),
-            b't' => self.word("true").map(|()| Scalar::Bool(true)),
-            b'f' => self.word("false").map(|()| Scalar::Bool(false)),
-            b'n' => self.word("null").map(|()| Scalar::Null),
+            b't' => self.literal("true").map(|()| Scalar::Bool(true)),
+            b'f' => self.literal("false").map(|()| Scalar::Bool(false)),
+            b'n' => self.literal("null").map(|()| Scalar::Null),
             b'{' => Err(self.error("unexpected object")),
             b'[' => Err(self.error("unexpected array")),
             _ => Err(self.error("a JSON value was expected")),
@@ -219,7 +219,7 @@ impl<'a> Scan<'a> {
         Ok(key)
     }
 
-    fn word(&mut self, word: &'static str) -> Result<(), ParseError> {
+    fn literal(&mut self, word: &'static str) -> Result<(), ParseError> {
         let rest = &self.text.as_bytes()[self.at..];
         let ends = |byte: Option<&u8>| {
             !byte.is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
@@ -237,17 +237,17 @@ impl<'a> Scan<'a> {
         let start = self.at;
         let mut at = start + usize::from(bytes[start] == b'-');
         let integer = at;
-        at = digits(bytes, at);
+        at = skip_digits(bytes, at);
         let mut well_formed = at > integer && (bytes[integer] != b'0' || at == integer + 1);
         if bytes.get(at) == Some(&b'.') {
-            let end = digits(bytes, at + 1);
+            let end = skip_digits(bytes, at + 1);
             well_formed &= end > at + 1;
             at = end;
         }
         if matches!(bytes.get(at), Some(b'e' | b'E')) {
             let sign = matches!(bytes.get(at + 1), Some(b'+' | b'-'));
             let first = at + 1 + usize::from(sign);
-            let end = digits(bytes, first);
+            let end = skip_digits(bytes, first);
             well_formed &= end > first;
             at = end;
         }
@@ -262,7 +262,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-fn digits(bytes: &[u8], mut at: usize) -> usize {
+fn skip_digits(bytes: &[u8], mut at: usize) -> usize {
     while bytes.get(at).is_some_and(u8::is_ascii_digit) {
         at += 1;
     }
@@ -309,7 +309,7 @@ mod tests {
     }
 
     fn skip(json: &[u8]) -> Result<(), ParseError> {
-        Scan::new(json)?.skip()
+        Scanner::new(json)?.skip()
     }
 
     #[test]
@@ -334,7 +334,7 @@ mod tests {
     fn malformed_values_report_their_position() {
         let value = "a JSON value was expected";
         let number = "a malformed number";
-        for (json, what, at) in [
+        for (json, reason, at) in [
             ("", TRUNCATED, 0),
             ("  ", TRUNCATED, 2),
             ("{", TRUNCATED, 1),
@@ -378,7 +378,7 @@ mod tests {
             ("\"\\ud800\\u0041\"", "an unpaired surrogate in a string", 1),
             ("\"\\ude00\\ud83d\"", "an unpaired surrogate in a string", 1),
         ] {
-            assert_eq!(error_of(json), Some((what, at)), "{json}");
+            assert_eq!(error_of(json), Some((reason, at)), "{json}");
         }
         let error = skip(b"{\"a\":\"\xff\"}").unwrap_err();
         assert_eq!((error.reason(), error.offset()), ("the JSON text is not UTF-8", 6));

@@ -13,7 +13,7 @@
 //! Of a repeated member the last wins. Unknown members are skipped.
 
 use crate::fault::ParseError;
-use crate::scan::{Scalar, Scan};
+use crate::scan::{Scalar, Scanner};
 use crate::text::{Flags, Pairs, Text};
 
 /// Maximum number of items of a list in a request (`instances`, `receivedGroupKeys`); a longer list
@@ -23,11 +23,11 @@ pub const LIST_ITEMS_MAX: usize = 65_536;
 
 /// A type that a member of a request can have.
 pub(crate) trait Value<'a>: Sized {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError>;
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError>;
 }
 
 impl<'a> Value<'a> for Option<Text<'a>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         Ok(match scan.scalar()? {
             Scalar::Null => None,
             Scalar::Text(text) => Some(Text(text)),
@@ -39,25 +39,25 @@ impl<'a> Value<'a> for Option<Text<'a>> {
 }
 
 impl<'a> Value<'a> for bool {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         Ok(Option::<bool>::read(scan)?.unwrap_or(false))
     }
 }
 
 /// Java's `Boolean`, which can be `null`; `""` and `"null"` are read as `null` too.
 impl<'a> Value<'a> for Option<bool> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
-        const WHAT: &str = "true or false was expected";
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
+        const EXPECTED: &str = "true or false was expected";
         match scan.scalar()? {
             Scalar::Null => Ok(None),
             Scalar::Bool(value) => Ok(Some(value)),
-            Scalar::Number(number) if is_whole(number) => Ok(Some(number != "0")),
-            Scalar::Number(_) => Err(scan.error(WHAT)),
+            Scalar::Number(number) if is_integer(number) => Ok(Some(number != "0")),
+            Scalar::Number(_) => Err(scan.error(EXPECTED)),
             Scalar::Text(text) => match text.trim() {
                 "true" | "True" | "TRUE" => Ok(Some(true)),
                 "false" | "False" | "FALSE" => Ok(Some(false)),
                 "" | "null" => Ok(None),
-                _ => Err(scan.error(WHAT)),
+                _ => Err(scan.error(EXPECTED)),
             },
         }
     }
@@ -65,17 +65,17 @@ impl<'a> Value<'a> for Option<bool> {
 
 /// All integers of the requests are Java `int`; `i64` leaves room for arithmetic.
 impl<'a> Value<'a> for i64 {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
-        const WHAT: &str = "an integer was expected";
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
+        const EXPECTED: &str = "an integer was expected";
         let value = match scan.scalar()? {
             Scalar::Null => Some(0),
-            Scalar::Number(number) if is_whole(number) => number.parse().ok(),
+            Scalar::Number(number) if is_integer(number) => number.parse().ok(),
             Scalar::Number(number) => number.parse().ok().and_then(truncate),
-            Scalar::Bool(_) => return Err(scan.error(WHAT)),
+            Scalar::Bool(_) => return Err(scan.error(EXPECTED)),
             Scalar::Text(text) => match text.trim() {
                 "" | "null" => Some(0),
                 digits if is_signed_digits(digits) => digits.parse().ok(),
-                _ => return Err(scan.error(WHAT)),
+                _ => return Err(scan.error(EXPECTED)),
             },
         };
         match value {
@@ -86,37 +86,37 @@ impl<'a> Value<'a> for i64 {
 }
 
 impl<'a> Value<'a> for f64 {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
-        const WHAT: &str = "a number was expected";
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
+        const EXPECTED: &str = "a number was expected";
         match scan.scalar()? {
             Scalar::Null => Ok(0.0),
-            Scalar::Number(number) => number.parse().map_err(|_| scan.error(WHAT)),
-            Scalar::Bool(_) => Err(scan.error(WHAT)),
-            Scalar::Text(text) => parse_double(text.trim()).ok_or_else(|| scan.error(WHAT)),
+            Scalar::Number(number) => number.parse().map_err(|_| scan.error(EXPECTED)),
+            Scalar::Bool(_) => Err(scan.error(EXPECTED)),
+            Scalar::Text(text) => parse_double(text.trim()).ok_or_else(|| scan.error(EXPECTED)),
         }
     }
 }
 
 impl<'a> Value<'a> for Pairs<'a> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         Ok(Self(read_map(scan)?.unwrap_or_default()))
     }
 }
 
 impl<'a> Value<'a> for Option<Flags<'a>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         Ok(read_map(scan)?.map(Flags))
     }
 }
 
 impl<'a> Value<'a> for Option<Vec<Text<'a>>> {
-    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+    fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, Option::<Text>::read)
     }
 }
 
 /// Reads an object of text to `V`; `None` for null. Of a repeated key the last value wins.
-fn read_map<'a, V>(scan: &mut Scan<'a>) -> Result<Option<Vec<(Text<'a>, V)>>, ParseError>
+fn read_map<'a, V>(scan: &mut Scanner<'a>) -> Result<Option<Vec<(Text<'a>, V)>>, ParseError>
 where
     Option<V>: Value<'a>,
 {
@@ -137,8 +137,8 @@ where
 
 /// Reads an array; `None` for null. Items that read as `None` are left out.
 pub(crate) fn read_list<'a, T>(
-    scan: &mut Scan<'a>,
-    mut item: impl FnMut(&mut Scan<'a>) -> Result<Option<T>, ParseError>,
+    scan: &mut Scanner<'a>,
+    mut item: impl FnMut(&mut Scanner<'a>) -> Result<Option<T>, ParseError>,
 ) -> Result<Option<Vec<T>>, ParseError> {
     if scan.null()? {
         return Ok(None);
@@ -157,9 +157,9 @@ pub(crate) fn read_list<'a, T>(
 /// Removes all but the last pair of each key. Short lists are compared pair by pair, long ones are
 /// sorted.
 fn keep_last<V>(pairs: &mut Vec<(Text<'_>, V)>) {
-    const FEW: usize = 16;
+    const SHORT_LIST_MAX: usize = 16;
     let mut keep = vec![];
-    if pairs.len() <= FEW {
+    if pairs.len() <= SHORT_LIST_MAX {
         let same = |i: usize, j: usize| pairs[i].0 == pairs[j].0;
         if (0..pairs.len()).all(|i| (i + 1..pairs.len()).all(|j| !same(i, j))) {
             return;
@@ -169,15 +169,15 @@ fn keep_last<V>(pairs: &mut Vec<(Text<'_>, V)>) {
     let mut order: Vec<usize> = (0..pairs.len()).collect();
     // The sort is stable, so equal keys keep their order.
     order.sort_by(|i, j| pairs[*i].0.cmp(&pairs[*j].0));
-    for (place, index) in order.iter().enumerate() {
-        let next = order.get(place + 1);
+    for (position, index) in order.iter().enumerate() {
+        let next = order.get(position + 1);
         keep[*index] = next.is_none_or(|next| pairs[*next].0 != pairs[*index].0);
     }
     let mut kept = keep.into_iter();
     pairs.retain(|_| kept.next().unwrap_or(true));
 }
 
-fn is_whole(number: &str) -> bool {
+fn is_integer(number: &str) -> bool {
     !number.bytes().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
 }
 
@@ -215,7 +215,7 @@ mod tests {
     use std::fmt::Debug;
 
     fn read<'a, V: Value<'a>>(json: &'a str) -> Result<V, &'static str> {
-        let mut scan = Scan::new(json.as_bytes()).map_err(|error| error.reason())?;
+        let mut scan = Scanner::new(json.as_bytes()).map_err(|error| error.reason())?;
         V::read(&mut scan).map_err(|error| error.reason())
     }
 
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn text_takes_every_scalar_as_spelled() {
+    fn text_accepts_any_scalar_verbatim() {
         let text = |text| Some(Some(Text::from(text)));
         table::<Option<Text>>(&[
             (r#""a""#, text("a")),
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_are_java_ints() {
+    fn integers_parse_like_java_ints() {
         table::<i64>(&[
             ("0", Some(0)),
             ("-0", Some(0)),
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn doubles_come_as_numbers_and_as_text() {
+    fn doubles_parse_from_numbers_and_strings() {
         table::<f64>(&[
             ("1", Some(1.0)),
             ("0.5", Some(0.5)),
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn booleans_come_as_numbers_and_as_text() {
+    fn booleans_parse_from_numbers_and_strings() {
         table::<bool>(&[
             ("true", Some(true)),
             ("false", Some(false)),
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_keep_order_and_the_last_of_a_key() {
+    fn pairs_keep_order_and_last_duplicate_wins() {
         let pairs = |pairs: &[(&'static str, &'static str)]| Some(pairs.iter().copied().collect());
         table::<Pairs>(&[
             ("{}", pairs(&[])),
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_leave_nulls_out_and_are_bounded() {
+    fn lists_skip_nulls_and_are_bounded() {
         let list = |list: &[&'static str]| {
             Some(Some(list.iter().map(|text| Text::from(*text)).collect::<Vec<_>>()))
         };

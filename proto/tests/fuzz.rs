@@ -57,7 +57,7 @@ fn payload(bytes: &[u8]) {
     if let Ok(view) = PayloadView::decode(bytes) {
         view.headers().for_each(|(key, _)| assert!(view.header(key).is_some()));
     }
-    judge::same_bytes(bytes);
+    judge::assert_matches_prost(bytes);
 }
 
 /// Checks that an accepted body is valid JSON with the same values in serde_json, and that a body
@@ -66,7 +66,7 @@ fn forms(body: &[u8]) {
     let tree = serde_json::from_slice::<Value>(body);
     for kind in Kind::ALL {
         match (Request::parse(kind, body), &tree) {
-            (Ok(Some(request)), Ok(tree)) => judge::same_request(&request, tree),
+            (Ok(Some(request)), Ok(tree)) => judge::assert_same_request(&request, tree),
             (Ok(Some(_)), Err(_)) => assert_starts_with_json(body),
             (Ok(None), Ok(tree)) => assert!(tree.is_null()),
             (Ok(None), Err(_)) => assert!(starts_with_null(body)),
@@ -78,10 +78,10 @@ fn forms(body: &[u8]) {
     }
     parameters(body);
     if let (Ok(Some(setup)), Ok(tree)) = (ConnectionSetupRequest::parse(body), &tree) {
-        judge::same_setup(&setup, tree);
+        judge::assert_same_setup(&setup, tree);
     }
     if let (Ok(Some(ack)), Ok(tree)) = (Ack::parse(body), &tree) {
-        judge::same_ack(&ack, tree);
+        judge::assert_same_ack(&ack, tree);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::samples::Sample;
 use crate::{judge, samples};
-use nacre_proto::client::{self, Named, push, response};
+use nacre_proto::client::{self, NamedMessage, push, response};
 use nacre_proto::link::{Ack, ConnectionSetupRequest};
 use nacre_proto::payload::{Payload, PayloadView, encode_head, head_len};
 use nacre_proto::request::{Kind, Request};
@@ -24,11 +24,11 @@ fn recorded_requests_match_their_json() {
         match Kind::of(&twin) {
             Kind::ConnectionSetup => {
                 let setup = ConnectionSetupRequest::parse(body).unwrap().unwrap();
-                judge::same_setup(&setup, &tree(&sample));
+                judge::assert_same_setup(&setup, &tree(&sample));
             }
             Kind::Response => {
                 let ack = Ack::parse(body).unwrap().unwrap();
-                judge::same_ack(&ack, &tree(&sample));
+                judge::assert_same_ack(&ack, &tree(&sample));
                 assert!(ack.request_id.is_some(), "{sample:?}");
             }
             Kind::ServerCheck => {}
@@ -37,7 +37,7 @@ fn recorded_requests_match_their_json() {
                     .unwrap_or_else(|error| panic!("{error}: {sample:?}"))
                     .unwrap();
                 assert_eq!(request.kind(), kind);
-                judge::same_request(&request, &tree(&sample));
+                judge::assert_same_request(&request, &tree(&sample));
                 seen += 1;
             }
         }
@@ -64,13 +64,13 @@ fn samples_cover_every_sdk() {
 }
 
 /// The first sample of this source and type whose body contains the text.
-fn sample(source: &str, kind: &str, holding: &str) -> Sample {
+fn sample(source: &str, kind: &str, containing: &str) -> Sample {
     samples::requests()
         .into_iter()
         .find(|sample| {
-            sample.source == source && sample.kind == kind && sample.body.get().contains(holding)
+            sample.source == source && sample.kind == kind && sample.body.get().contains(containing)
         })
-        .unwrap_or_else(|| panic!("no {kind} of {source} with {holding}"))
+        .unwrap_or_else(|| panic!("no {kind} of {source} with {containing}"))
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_go_deregistration_keeps_its_explicit_zeroes_and_nulls() {
 }
 
 #[test]
-fn a_java_registration_without_cluster_has_none() {
+fn java_registration_without_cluster_parses_as_none() {
     let sample = sample("java-nacos-client-3.1.1", "InstanceRequest", "registerInstance");
     let request = Request::parse(Kind::Instance, sample.body.get().as_bytes()).unwrap().unwrap();
     let Request::Instance(request) = request else { panic!("{request:?}") };
@@ -153,7 +153,7 @@ fn encoded_heads_match_recorded_bytes() {
 }
 
 /// Parses the recorded JSON into the client's struct and serializes it again.
-fn round_trip<M: Named>(sample: &Sample) -> Value {
+fn round_trip<M: NamedMessage>(sample: &Sample) -> Value {
     let message: M = serde_json::from_str(sample.body.get())
         .unwrap_or_else(|error| panic!("{error}: {sample:?}"));
     assert!(sample.kind == M::NAME || M::NAME == "Response", "{}", sample.kind);

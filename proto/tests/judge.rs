@@ -18,19 +18,19 @@ use serde_json::Value;
 use std::collections::HashMap;
 
 /// Panics if prost accepts the bytes and [`PayloadView`] rejects them or reads something else.
-pub fn same_bytes(bytes: &[u8]) {
+pub fn assert_matches_prost(bytes: &[u8]) {
     let Ok(owned) = Payload::decode(bytes) else { return };
     // prost accepts a header entry (field 7) of any wire type as a length-delimited one; Java and
     // [`PayloadView`] skip it. If the bytes may contain such an entry, there is nothing to compare.
     let tag_of_odd_header = |byte: &u8| matches!(byte & 0x7f, 0x38 | 0x39 | 0x3b..=0x3f);
     let headers = owned.metadata.as_ref().map_or(0, |metadata| metadata.headers.len());
     if headers == 0 || !bytes.iter().any(tag_of_odd_header) {
-        same_payload(bytes, &owned);
+        assert_same_payload(bytes, &owned);
     }
 }
 
 /// Panics unless the bytes decode to this payload.
-pub fn same_payload(bytes: &[u8], owned: &Payload) {
+pub fn assert_same_payload(bytes: &[u8], owned: &Payload) {
     let view = PayloadView::decode(bytes).expect("prost accepts it");
     let metadata = owned.metadata.clone().unwrap_or_default();
     assert_eq!((view.kind, view.client_ip), (&*metadata.kind, &*metadata.client_ip));
@@ -41,7 +41,7 @@ pub fn same_payload(bytes: &[u8], owned: &Payload) {
 }
 
 /// Panics unless the request has the values of the tree.
-pub fn same_request(request: &Request<'_>, tree: &Value) {
+pub fn assert_same_request(request: &Request<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
     match request {
         Request::HealthCheck => {}
@@ -76,14 +76,14 @@ pub fn same_request(request: &Request<'_>, tree: &Value) {
     }
 }
 
-pub fn same_setup(setup: &ConnectionSetupRequest<'_>, tree: &Value) {
+pub fn assert_same_setup(setup: &ConnectionSetupRequest<'_>, tree: &Value) {
     text(&setup.client_version, &tree["clientVersion"]);
     text(&setup.tenant, &tree["tenant"]);
     pairs(&setup.labels, &tree["labels"]);
     flags(&setup.ability_table, &tree["abilityTable"]);
 }
 
-pub fn same_ack(ack: &Ack<'_>, tree: &Value) {
+pub fn assert_same_ack(ack: &Ack<'_>, tree: &Value) {
     text(&ack.request_id, &tree["requestId"]);
     integer(ack.result_code, &tree["resultCode"], tree.get("resultCode").map_or(200, |_| 0));
     integer(ack.error_code, &tree["errorCode"], 0);
@@ -117,20 +117,20 @@ fn batch(request: &BatchInstanceRequest<'_>, tree: &Value) {
     }
 }
 
-fn instance(found: &Instance<'_>, tree: &Value) {
+fn instance(parsed: &Instance<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
-    text(&found.instance_id, &tree["instanceId"]);
-    text(&found.ip, &tree["ip"]);
-    integer(found.port, &tree["port"], 0);
-    double(found.weight, &tree["weight"], if tree.get("weight").is_some() { 0.0 } else { 1.0 });
-    for (found, name) in
-        [(found.healthy, "healthy"), (found.enabled, "enabled"), (found.ephemeral, "ephemeral")]
+    text(&parsed.instance_id, &tree["instanceId"]);
+    text(&parsed.ip, &tree["ip"]);
+    integer(parsed.port, &tree["port"], 0);
+    double(parsed.weight, &tree["weight"], if tree.get("weight").is_some() { 0.0 } else { 1.0 });
+    for (parsed, name) in
+        [(parsed.healthy, "healthy"), (parsed.enabled, "enabled"), (parsed.ephemeral, "ephemeral")]
     {
-        boolean(found, &tree[name], tree.get(name).is_none());
+        boolean(parsed, &tree[name], tree.get(name).is_none());
     }
-    text(&found.cluster_name, &tree["clusterName"]);
-    text(&found.service_name, &tree["serviceName"]);
-    pairs(&found.metadata, &tree["metadata"]);
+    text(&parsed.cluster_name, &tree["clusterName"]);
+    text(&parsed.service_name, &tree["serviceName"]);
+    pairs(&parsed.metadata, &tree["metadata"]);
 }
 
 fn query(request: &ServiceQueryRequest<'_>, tree: &Value) {
@@ -219,74 +219,77 @@ fn received_keys(found: &Option<Vec<Text<'_>>>, tree: &Value) {
     }
 }
 
-fn text(found: &Option<Text<'_>>, tree: &Value) {
-    match (found, tree) {
+fn text(parsed: &Option<Text<'_>>, tree: &Value) {
+    match (parsed, tree) {
         (None, Value::Null) => {}
-        (Some(found), Value::String(text)) => assert_eq!(found.as_str(), text),
-        (Some(found), Value::Bool(value)) => assert_eq!(found.as_str(), value.to_string()),
+        (Some(parsed), Value::String(text)) => assert_eq!(parsed.as_str(), text),
+        (Some(parsed), Value::Bool(value)) => assert_eq!(parsed.as_str(), value.to_string()),
         // The tree does not keep the spelling of a number.
-        (Some(found), Value::Number(number)) => {
-            assert_eq!(found.parse::<f64>().ok(), number.as_f64());
+        (Some(parsed), Value::Number(number)) => {
+            assert_eq!(parsed.parse::<f64>().ok(), number.as_f64());
         }
-        _ => panic!("{found:?}, but {tree}"),
+        _ => panic!("{parsed:?}, but {tree}"),
     }
 }
 
-fn boolean(found: bool, tree: &Value, initial: bool) {
+fn boolean(parsed: bool, tree: &Value, initial: bool) {
     match tree {
-        Value::Null => assert_eq!(found, initial),
-        Value::Bool(value) => assert_eq!(found, *value),
-        Value::Number(number) => assert_eq!(found, number.to_string() != "0"),
-        Value::String(text) => assert_eq!(found, text.trim().eq_ignore_ascii_case("true")),
-        _ => panic!("{found}, but {tree}"),
+        Value::Null => assert_eq!(parsed, initial),
+        Value::Bool(value) => assert_eq!(parsed, *value),
+        Value::Number(number) => assert_eq!(parsed, number.to_string() != "0"),
+        Value::String(text) => assert_eq!(parsed, text.trim().eq_ignore_ascii_case("true")),
+        _ => panic!("{parsed}, but {tree}"),
     }
 }
 
-fn integer(found: i64, tree: &Value, initial: i64) {
+fn integer(parsed: i64, tree: &Value, initial: i64) {
     match tree {
-        Value::Null => assert_eq!(found, initial),
+        Value::Null => assert_eq!(parsed, initial),
         Value::Number(number) => {
             let expected = number.as_i64().or(number.as_f64().map(|float| float as i64));
-            assert_eq!(Some(found), expected);
+            assert_eq!(Some(parsed), expected);
         }
-        Value::String(text) => assert_eq!(found, text.trim().parse().unwrap_or(0)),
-        _ => panic!("{found}, but {tree}"),
+        Value::String(text) => assert_eq!(parsed, text.trim().parse().unwrap_or(0)),
+        _ => panic!("{parsed}, but {tree}"),
     }
 }
 
-fn double(found: f64, tree: &Value, initial: f64) {
+fn double(parsed: f64, tree: &Value, initial: f64) {
     match tree {
-        Value::Null => assert_eq!(found, initial),
-        Value::Number(number) => close(found, number.as_f64().expect("a double")),
+        Value::Null => assert_eq!(parsed, initial),
+        Value::Number(number) => assert_close(parsed, number.as_f64().expect("a double")),
         Value::String(text) => {
-            close(found, text.trim().replace("INF", "inf").parse().unwrap_or(0.0));
+            assert_close(parsed, text.trim().replace("INF", "inf").parse().unwrap_or(0.0));
         }
-        _ => panic!("{found}, but {tree}"),
+        _ => panic!("{parsed}, but {tree}"),
     }
 }
 
 /// Without its feature `float_roundtrip` serde_json may read a double one step off.
-fn close(found: f64, expected: f64) {
-    let near = (found - expected).abs() <= expected.abs() * 1e-15;
-    assert!(found == expected || near || found.is_nan() && expected.is_nan(), "{found} {expected}");
+fn assert_close(parsed: f64, expected: f64) {
+    let near = (parsed - expected).abs() <= expected.abs() * 1e-15;
+    assert!(
+        parsed == expected || near || parsed.is_nan() && expected.is_nan(),
+        "{parsed} {expected}"
+    );
 }
 
-fn pairs(found: &Pairs<'_>, tree: &Value) {
+fn pairs(parsed: &Pairs<'_>, tree: &Value) {
     let empty = serde_json::Map::new();
     let tree = if tree.is_null() { &empty } else { tree.as_object().expect("an object") };
-    assert_eq!(found.len(), tree.values().filter(|value| !value.is_null()).count(), "{tree:?}");
-    for (key, value) in &found.0 {
+    assert_eq!(parsed.len(), tree.values().filter(|value| !value.is_null()).count(), "{tree:?}");
+    for (key, value) in &parsed.0 {
         text(&Some(value.clone()), &tree[key.as_str()]);
     }
 }
 
-fn flags(found: &Option<Flags<'_>>, tree: &Value) {
-    let Some(found) = found else { return assert!(tree.is_null()) };
+fn flags(parsed: &Option<Flags<'_>>, tree: &Value) {
+    let Some(parsed) = parsed else { return assert!(tree.is_null()) };
     let tree = tree.as_object().expect("an object");
-    for (key, value) in found.iter() {
+    for (key, value) in parsed.iter() {
         boolean(value, &tree[key], false);
     }
     for key in tree.iter().filter(|(_, value)| value.as_bool() == Some(true)).map(|(key, _)| key) {
-        assert!(found.get(key), "{key}");
+        assert!(parsed.get(key), "{key}");
     }
 }

@@ -24,8 +24,8 @@ fn payload() -> impl Strategy<Value = Payload> {
 
 proptest! {
     #[test]
-    fn the_view_reads_what_prost_wrote(owned in payload()) {
-        judge::same_payload(&owned.encode_to_vec(), &owned);
+    fn view_decodes_prost_encoding(owned in payload()) {
+        judge::assert_same_payload(&owned.encode_to_vec(), &owned);
     }
 
     /// In protobuf, concatenated messages are one merged message.
@@ -33,11 +33,11 @@ proptest! {
     fn repeated_parts_merge_as_with_prost(parts in vec(payload(), 1..4)) {
         let bytes: Vec<u8> = parts.iter().flat_map(|part| part.encode_to_vec()).collect();
         let owned = Payload::decode(bytes.as_slice()).unwrap();
-        judge::same_payload(&bytes, &owned);
+        judge::assert_same_payload(&bytes, &owned);
     }
 
     #[test]
-    fn prost_reads_what_we_wrote(
+    fn prost_decodes_our_encoding(
         kind in ".{0,40}",
         ip in ".{0,40}",
         body in prop_oneof![vec(any::<u8>(), 0..3), vec(any::<u8>(), 100..20_000)],
@@ -56,7 +56,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..200)) {
         let _ = PayloadView::decode(&bytes);
-        judge::same_bytes(&bytes);
+        judge::assert_matches_prost(&bytes);
         for kind in Kind::ALL {
             let _ = Request::parse(kind, &bytes);
         }
@@ -71,7 +71,7 @@ proptest! {
     }
 
     #[test]
-    fn whole_numbers_are_written_as_json(number: i64) {
+    fn integers_are_written_as_json(number: i64) {
         let mut bytes = vec![];
         json::write_i64(&mut bytes, number);
         prop_assert_eq!(std::str::from_utf8(&bytes).unwrap(), number.to_string());
@@ -147,7 +147,7 @@ proptest! {
         }.unwrap();
         for kind in Kind::ALL {
             match Request::parse(kind, &body) {
-                Ok(Some(request)) => judge::same_request(&request, &tree),
+                Ok(Some(request)) => judge::assert_same_request(&request, &tree),
                 Ok(None) => prop_assert!(tree.is_null()),
                 // The JSON is valid, so the error can only be a wrong type.
                 Err(error) => prop_assert!(
@@ -157,13 +157,13 @@ proptest! {
             }
         }
         if let Ok(Some(setup)) = ConnectionSetupRequest::parse(&body) {
-            judge::same_setup(&setup, &tree);
+            judge::assert_same_setup(&setup, &tree);
         }
     }
 
     /// The server's parser reads what the client's structs write.
     #[test]
-    fn requests_of_the_client_side_are_read(
+    fn server_parses_client_struct_requests(
         name in any::<String>(),
         cluster in prop::option::of(any::<String>()),
         port: u16,
@@ -189,14 +189,14 @@ proptest! {
         let kind = Kind::of(view.kind);
         prop_assert_eq!(kind, Kind::BatchInstance);
         let read = Request::parse(kind, view.body).unwrap().unwrap();
-        judge::same_request(&read, &serde_json::to_value(&message).unwrap());
+        judge::assert_same_request(&read, &serde_json::to_value(&message).unwrap());
         let Request::BatchInstance(read) = read else { panic!("{read:?}") };
         prop_assert_eq!(read.instances.unwrap()[0].weight, weight);
     }
 }
 
 #[test]
-fn every_recorded_message_survives_the_envelope() {
+fn recorded_messages_round_trip_through_envelope() {
     for sample in samples::requests() {
         let owned = Payload {
             metadata: Some(Metadata {
@@ -209,7 +209,7 @@ fn every_recorded_message_survives_the_envelope() {
                 value: sample.body.get().as_bytes().to_vec(),
             }),
         };
-        judge::same_payload(&owned.encode_to_vec(), &owned);
+        judge::assert_same_payload(&owned.encode_to_vec(), &owned);
     }
 }
 

@@ -46,22 +46,22 @@ pub fn payloads() -> Vec<(bool, String, Vec<u8>)> {
     payloads
 }
 
-fn messages(folder: &str) -> Vec<Sample> {
+fn messages(dir: &str) -> Vec<Sample> {
     let mut samples = vec![];
-    for (source, text) in files(folder) {
+    for (source, text) in files(dir) {
         for line in text.lines() {
             let mut sample: Sample = serde_json::from_str(line).expect(&source);
             sample.source.clone_from(&source);
             samples.push(sample);
         }
     }
-    assert!(samples.len() > 60, "testdata/{folder} is incomplete");
+    assert!(samples.len() > 60, "testdata/{dir} is incomplete");
     samples
 }
 
-fn files(folder: &str) -> Vec<(String, String)> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata").join(folder);
-    let mut files: Vec<_> = fs::read_dir(&folder)
+fn files(dir: &str) -> Vec<(String, String)> {
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata").join(dir);
+    let mut files: Vec<_> = fs::read_dir(&dir)
         .expect("the folder of samples")
         .map(|entry| {
             let path = entry.expect("an entry").path();

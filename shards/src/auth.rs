@@ -13,6 +13,6 @@ pub mod subject;
 
 pub use credential::{Fingerprint, PasswordHash};
 pub use denial::Denial;
-pub use identities::{Granted, Identities, Shared, User};
-pub use resource::{Action, Kind, Resource};
+pub use identities::{Identities, SharedIdentities, User, UserPermissions};
+pub use resource::{Action, Resource, ResourceKind};
 pub use subject::Subject;

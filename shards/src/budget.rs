@@ -29,13 +29,13 @@ const BUFFER_PERCENT: u64 = 75;
 /// A namespace that uses at most this share of the capacity for one resource is small.
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
-/// A connection with fewer subscriptions or listeners has few.
+/// A connection with fewer subscriptions or listeners than this may use `WATCH_PERCENT`.
 const FEW_WATCHES: usize = 1_000;
 
 /// Once state may not grow, the watches of one namespace may take this share of the capacity.
 const NAMESPACE_WATCH_PERCENT: u64 = 5;
 
-/// A watch, its topic and a typical name.
+/// Estimated memory of a watch, its topic and a typical name.
 const WATCH_BYTES: u64 = 256;
 
 /// The share of the limit that the index of config history may take. Exceeding it deletes history,
@@ -52,13 +52,13 @@ const SOCKET_BYTES: u64 = 4_608;
 
 /// Why state may not grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rejection {
+pub enum BudgetRejection {
     Memory,
     InstanceQuota,
     StorageQuota,
 }
 
-impl Rejection {
+impl BudgetRejection {
     /// The error message for the client.
     pub const fn message(self) -> &'static str {
         match self {
@@ -114,7 +114,6 @@ impl Budget {
         }
     }
 
-    /// The memory limit of this node.
     pub fn limit(&self) -> u64 {
         self.limit
     }
@@ -166,9 +165,9 @@ impl Budget {
     ///
     /// # Errors
     /// The budget is exhausted. The rejection is counted.
-    pub fn admit_buffer(&self, bytes: usize) -> Result<(), Rejection> {
+    pub fn admit_buffer(&self, bytes: usize) -> Result<(), BudgetRejection> {
         let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.can_buffer(bytes as u64);
-        if fits { Ok(()) } else { Err(self.count(Rejection::Memory)) }
+        if fits { Ok(()) } else { Err(self.count_rejection(BudgetRejection::Memory)) }
     }
 
     /// Whether the smallest member has room for this many temporary bytes to apply a command.
@@ -180,22 +179,22 @@ impl Budget {
     /// accounted yet, and `pending_bytes` that of all namespaces.
     ///
     /// # Errors
-    /// The limit that would be exceeded. The caller [counts](Budget::count) it.
+    /// The limit that would be exceeded. The caller [counts](Budget::count_rejection) it.
     pub fn check_growth(
         &self,
         namespace: &str,
         growth: Amount,
         (pending, pending_bytes): (Amount, u64),
-    ) -> Result<(), Rejection> {
+    ) -> Result<(), BudgetRejection> {
         let after = || self.usage.get(namespace) + pending + growth;
         let exceeds = |quota: Option<u64>, field: fn(Amount) -> i64| {
             field(growth) > 0 && quota.is_some_and(|quota| positive(field(after())) > quota)
         };
         if exceeds(self.quotas.instances.limit(namespace), |amount| amount.instances) {
-            return Err(Rejection::InstanceQuota);
+            return Err(BudgetRejection::InstanceQuota);
         }
         if exceeds(self.quotas.stored_bytes.limit(namespace), |amount| amount.stored_bytes) {
-            return Err(Rejection::StorageQuota);
+            return Err(BudgetRejection::StorageQuota);
         }
         if growth.bytes() <= 0 {
             return Ok(());
@@ -209,16 +208,13 @@ impl Budget {
         };
         let fits = used <= share(capacity, STATE_PERCENT)
             || used <= share(capacity, RESERVE_PERCENT) && is_small();
-        if fits { Ok(()) } else { Err(Rejection::Memory) }
+        if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
     }
 
     /// Checks that state outside of namespaces, such as users, may grow.
-    ///
-    /// # Errors
-    /// As [`Budget::check_growth`].
-    pub fn check_global_growth(&self, bytes: u64) -> Result<(), Rejection> {
+    pub fn check_global_growth(&self, bytes: u64) -> Result<(), BudgetRejection> {
         let fits = self.used() + bytes <= share(self.cluster_capacity(), RESERVE_PERCENT);
-        if fits { Ok(()) } else { Err(Rejection::Memory) }
+        if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
     }
 
     /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
@@ -231,8 +227,12 @@ impl Budget {
     ///
     /// # Errors
     /// The budget is exhausted. The rejection is counted.
-    pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), Rejection> {
-        if self.can_add_watches(held, more) { Ok(()) } else { Err(self.count(Rejection::Memory)) }
+    pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), BudgetRejection> {
+        if self.can_add_watches(held, more) {
+            Ok(())
+        } else {
+            Err(self.count_rejection(BudgetRejection::Memory))
+        }
     }
 
     /// Checks that watches may be added in these namespaces. They are read only if memory is low.
@@ -242,7 +242,7 @@ impl Budget {
     pub fn admit_watches_in<'a>(
         &self,
         namespaces: impl IntoIterator<Item = &'a str>,
-    ) -> Result<(), Rejection> {
+    ) -> Result<(), BudgetRejection> {
         let (capacity, mut previous) = (self.capacity(), None);
         let is_large = |namespace| {
             previous.replace(namespace) != Some(namespace)
@@ -251,7 +251,7 @@ impl Budget {
         };
         let is_low = self.heap_used() > share(capacity, STATE_PERCENT);
         if is_low && namespaces.into_iter().any(is_large) {
-            return Err(self.count(Rejection::Memory));
+            return Err(self.count_rejection(BudgetRejection::Memory));
         }
         Ok(())
     }
@@ -262,13 +262,13 @@ impl Budget {
     }
 
     /// Counts a rejection, and returns it.
-    pub fn count(&self, rejection: Rejection) -> Rejection {
+    pub fn count_rejection(&self, rejection: BudgetRejection) -> BudgetRejection {
         self.rejections[rejection as usize].fetch_add(1, Relaxed);
         rejection
     }
 
     /// Requests that were rejected for this reason.
-    pub fn rejections(&self, rejection: Rejection) -> u64 {
+    pub fn rejections(&self, rejection: BudgetRejection) -> u64 {
         self.rejections[rejection as usize].load(Relaxed)
     }
 

@@ -11,7 +11,6 @@ const NUMBER_BYTES_MAX: u32 = 10;
 pub struct Writer(Vec<u8>);
 
 impl Writer {
-    /// With capacity for this many bytes.
     pub fn with_capacity(bytes: usize) -> Self {
         Self(Vec::with_capacity(bytes))
     }
@@ -92,9 +91,9 @@ impl<'a> Reader<'a> {
     }
 
     pub fn raw(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or("truncated data")?;
+        let (head, rest) = self.0.split_at_checked(length).ok_or("truncated data")?;
         self.0 = rest;
-        Ok(taken)
+        Ok(head)
     }
 
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
@@ -107,7 +106,6 @@ impl<'a> Reader<'a> {
         if self.0.is_empty() { Ok(()) } else { Err("unexpected trailing bytes") }
     }
 
-    /// All remaining bytes.
     pub fn rest(self) -> &'a [u8] {
         self.0
     }

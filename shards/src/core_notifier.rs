@@ -73,7 +73,6 @@ impl CoreNotifier {
         }
     }
 
-    /// Queues the reply to a proposal.
     pub fn queue_reply(&mut self, to: Core, core_reply: CoreReply) {
         self.replies.push_back((to, core_reply));
     }
@@ -84,8 +83,7 @@ impl CoreNotifier {
         self.has_changes = true;
     }
 
-    /// Whether messages wait to be sent.
-    pub fn pending(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         !self.replies.is_empty() || self.has_changes
     }
 
@@ -152,14 +150,14 @@ mod tests {
     use super::*;
     use crate::key::{ConfigKey, ConfigName};
 
-    fn change(data_id: &str, told: bool, presence: Option<NameChange>) -> ConfigChange {
+    fn change(data_id: &str, notifies: bool, presence: Option<NameChange>) -> ConfigChange {
         let name = ConfigName { data_id, group: "g", namespace: "public" };
-        ConfigChange { key: ConfigKey::from_valid(name), notifies: told, presence }
+        ConfigChange { key: ConfigKey::from_valid(name), notifies, presence }
     }
 
-    fn drained(notifier: &mut CoreNotifier, room: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
+    fn drained(notifier: &mut CoreNotifier, credit: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
         let mut sent = Vec::new();
-        let left = notifier.drain(room, &mut sent);
+        let left = notifier.drain(credit, &mut sent);
         let size = |effect: &Effect| match effect {
             Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } => {
                 (to.0.0, changes.len())
@@ -173,18 +171,18 @@ mod tests {
     #[test]
     fn changes_precede_replies_and_wait_for_capacity() {
         let mut notifier = CoreNotifier::new(2);
-        assert!(!notifier.pending());
+        assert!(!notifier.has_pending());
         notifier.queue_configs(&Arc::from([]), 0);
-        assert!(!notifier.pending(), "nothing changed, nobody is told");
+        assert!(!notifier.has_pending(), "nothing changed, nobody is told");
         notifier.queue_configs(&Arc::from([]), 1);
         assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], false), "rights");
         notifier.queue_configs(&Arc::from([change("a", true, None)]), 1);
         notifier.queue_reply(Core(1), CoreReply::Confirmed);
         assert_eq!(drained(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
-        assert!(notifier.pending());
+        assert!(notifier.has_pending());
         let mut room = [5, 5];
         assert_eq!(drained(&mut notifier, &mut room), (vec![(1, 1)], false));
-        assert_eq!((room, notifier.pending()), ([5, 4], false));
+        assert_eq!((room, notifier.has_pending()), ([5, 4], false));
     }
 
     #[test]

@@ -117,7 +117,6 @@ pub struct Counters {
     pub closes: Closes,
 }
 
-/// Counts for the metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ServiceCounts {
     /// Services in the table, also those that only have subscribers.

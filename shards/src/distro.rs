@@ -111,7 +111,7 @@ pub enum Reply {
     },
     /// The slots that differ.
     Applied {
-        differ: Vec<u16>,
+        mismatched: Vec<u16>,
     },
     /// Where to continue, how many services would lose too much at once, and how many publications
     /// are outside the scope.

@@ -86,7 +86,7 @@ impl HomeState {
             phase: Phase::Starting,
             config_tables: Arc::default(),
             wheel: Wheel::default(),
-            queues: CoreQueues::new(core, map, limits).overtaking(overtakes),
+            queues: CoreQueues::new(core, map, limits).with_overtaking(overtakes),
             counters: Counters::default(),
         };
         let conns = Connections::new(Home(core), storm, hasher.clone());
@@ -116,7 +116,7 @@ impl HomeState {
             }
             Message::Stopping => {
                 self.stop();
-                self.listeners.answer_waiting(&mut self.cx, turn);
+                self.listeners.complete_pending(&mut self.cx, turn);
             }
             Message::Connected { conn, peer, id_ms } => {
                 self.cx.conns.connected(&mut self.cx.env, conn, peer, id_ms, turn)
@@ -133,7 +133,7 @@ impl HomeState {
                 self.call(Waiter { conn, stream }, tag, author.as_deref(), request, turn);
             }
             Message::Denied { conn, stream, kind, denial } => {
-                self.cx.conns.denied(&mut self.cx.env, Waiter { conn, stream }, kind, denial, turn);
+                self.cx.conns.deny(&mut self.cx.env, Waiter { conn, stream }, kind, denial, turn);
             }
             Message::Authenticated { conn, user } => self.cx.conns.set_user(conn, user),
             Message::Publisher { conn, user } => self.cx.conns.set_user_if_absent(conn, user),
@@ -149,7 +149,7 @@ impl HomeState {
                 self.client_queries.on_client_metrics(&mut self.cx, conn, request_id, json, turn);
             }
             Message::Congested { conn, congested } => {
-                if self.cx.conns.congestion(&mut self.cx.env, conn, congested, turn) {
+                if self.cx.conns.set_congested(&mut self.cx.env, conn, congested, turn) {
                     self.resume(conn.slot, turn.run_time_ms);
                 }
             }
@@ -184,7 +184,9 @@ impl HomeState {
                 }
                 self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
-            CoreReply::ApiReply { waiter, answer } => self.on_api_reply(waiter, answer, turn),
+            CoreReply::ApiReply { waiter, result: answer } => {
+                self.on_api_reply(waiter, answer, turn)
+            }
             CoreReply::LockNotice { waiter, reply } => {
                 self.cx.conns.on_lock_reply(waiter, reply, turn)
             }
@@ -253,7 +255,7 @@ impl HomeState {
                 self.close_on_error(result, turn);
             }
             self.push_some(pushes, turn);
-            self.listeners.answer_polls(&mut self.cx, turn);
+            self.listeners.complete_polls(&mut self.cx, turn);
         }
     }
 
@@ -269,7 +271,7 @@ impl HomeState {
         }
     }
 
-    /// The accounts of this core's watches.
+    /// The usage ledgers of this core's subscriptions, listeners and long polls.
     pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 3] {
         let [listeners, polls] = self.listeners.ledgers();
         [self.subscriptions.ledger(), listeners, polls]
@@ -385,7 +387,7 @@ impl HomeState {
             self.config_watches.leave_patterns(&mut self.cx, conn, *fuzzy, turn);
         }
         self.cx.conns.withdraw_all(&mut self.cx.env, conn, links.published, is_redirected, turn);
-        if let Some(fuzzy) = links.fuzzy {
+        if let Some(fuzzy) = links.service_fuzzy {
             self.service_watches.leave_patterns(&mut self.cx, conn, *fuzzy, turn);
         }
     }
@@ -399,35 +401,33 @@ impl HomeState {
         self.listeners.notifications_mut().recheck_withheld();
     }
 
-    /// Sends at most `pushes` pushes, of which large topics get half at most.
+    /// Sends at most `pushes` pushes, of which large topics get at most half.
     fn push_some(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         // Each module gets half, so that neither delays the pushes of the other for long.
         let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
         let others_wait = self.config_watches.has_work();
         let mut budget =
             self.listeners.notifications_mut().push_first(&mut self.cx, share, others_wait, turn);
-        while let Err(close) = self.config_watches.fuzzy_some(&mut self.cx, &mut budget.left, turn)
-        {
+        while let Err(close) = self.config_watches.send_due(&mut self.cx, &mut budget.left, turn) {
             self.close(close, turn);
         }
         let left = pushes - share
             + self.listeners.notifications_mut().push_topics(&mut self.cx, budget, turn);
         let others_wait = self.service_watches.has_work();
         let mut budget = self.subscriptions.push_first(&mut self.cx, left, others_wait, turn);
-        while let Err(close) = self.service_watches.fuzzy_some(&mut self.cx, &mut budget.left, turn)
-        {
+        while let Err(close) = self.service_watches.send_due(&mut self.cx, &mut budget.left, turn) {
             self.close(close, turn);
         }
         self.subscriptions.push_topics(&mut self.cx, budget, turn);
     }
 
-    /// Upper estimate of the pushes that wait to be sent. Stops counting above `enough`.
-    pub(crate) fn pushes_waiting(&self, enough: usize) -> usize {
-        let services = self.subscriptions.module_backlog(enough);
-        if services > enough {
+    /// Upper bound on the number of pending pushes. Stops counting above `limit`.
+    pub(crate) fn pushes_waiting(&self, limit: usize) -> usize {
+        let services = self.subscriptions.module_backlog(limit);
+        if services > limit {
             services
         } else {
-            services + self.listeners.notifications().module_backlog(enough)
+            services + self.listeners.notifications().module_backlog(limit)
         }
     }
 
@@ -435,8 +435,8 @@ impl HomeState {
     pub(crate) fn resume(&mut self, slot: u32, now_ms: u64) {
         self.subscriptions.resume_subscriptions(&mut self.cx, slot, now_ms);
         self.listeners.notifications_mut().resume_subscriptions(&mut self.cx, slot, now_ms);
-        self.service_watches.resume_fuzzy(&mut self.cx, slot);
-        self.config_watches.resume_fuzzy(&mut self.cx, slot);
+        self.service_watches.resume(&mut self.cx, slot);
+        self.config_watches.resume(&mut self.cx, slot);
     }
 
     /// Configs changed; the tables already contain the new state.
@@ -494,11 +494,11 @@ impl HomeState {
         };
         self.close_on_error(result, turn);
         if let Some(connection) = self.cx.conns.get_mut(conn) {
-            connection.active(turn.run_time_ms);
+            connection.record_activity(turn.run_time_ms);
         }
     }
 
-    /// Closes the connection that a component has given up, if there is one.
+    /// Closes the connection if a component returned [`Close`].
     fn close_on_error(&mut self, result: Result<(), Close>, turn: &mut Turn<'_>) {
         if let Err(close) = result {
             self.close(close, turn);

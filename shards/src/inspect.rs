@@ -1,5 +1,5 @@
-//! Inspection queries of operators' tools and of the HTTP API to one core: counts, lists, and the
-//! trace of pushes.
+//! Inspection queries from operator tools and the HTTP API to one core: counts, lists, and the push
+//! trace.
 //!
 //! Each query is bounded in rows and in records visited, so that it costs a core no more than its
 //! other work in a turn. The response to a longer list says where the next query continues. Queries
@@ -86,7 +86,7 @@ impl Connections {
             revision: 0,
             md5: None,
             served: None,
-            stage: PushStage::Asked,
+            stage: PushStage::Requested,
             held: false,
             congested: connection.congested,
             pushes: pushes.for_client(slot, connection.id_ms),
@@ -206,12 +206,12 @@ impl HomeState {
         let connection = self.cx.conns.at(record.conn)?;
         let due_ms = clock.deadline_unix_ms(record.deadline);
         let stage = match record.stage {
-            subscription::Stage::Requested => PushStage::Asked,
-            subscription::Stage::Idle if record.number == 0 => PushStage::Answered,
+            subscription::Stage::Requested => PushStage::Requested,
+            subscription::Stage::Idle if record.number == 0 => PushStage::Responded,
             subscription::Stage::Idle => PushStage::Settled,
             // While a newer state is held back, this is the time until which it waits.
             subscription::Stage::InFlight => PushStage::Waiting { until_ms: due_ms },
-            subscription::Stage::Delayed => PushStage::Repeats { at_ms: due_ms },
+            subscription::Stage::Delayed => PushStage::Scheduled { at_ms: due_ms },
             subscription::Stage::Withheld => PushStage::Withheld,
         };
         let mut trace = self.cx.conns.base_trace(connection, record.conn, pushes);
@@ -257,17 +257,18 @@ impl PushTraces {
             let outcome = match event.kind() {
                 TraceEvent::Responded | TraceEvent::Sent => {
                     let is_response = event.kind() == TraceEvent::Responded;
-                    let outcome = if is_response { PushOutcome::Answer } else { PushOutcome::None };
+                    let outcome =
+                        if is_response { PushOutcome::Response } else { PushOutcome::None };
                     let push = PushTrace { unix_ms, revision, outcome, after_ms: 0 };
                     all.push((slot, conn_id_ms, event.number(), push));
                     continue;
                 }
                 TraceEvent::Acknowledged => PushOutcome::Acknowledged,
-                TraceEvent::Rejected => PushOutcome::Refused,
-                TraceEvent::TimedOut => PushOutcome::Unanswered,
+                TraceEvent::Rejected => PushOutcome::Rejected,
+                TraceEvent::TimedOut => PushOutcome::TimedOut,
             };
-            let is_match = |(of, id_ms, number, push): &&mut (u32, u64, u32, PushTrace)| {
-                (*of, *id_ms, *number) == (slot, conn_id_ms, event.number())
+            let is_match = |(push_slot, id_ms, number, push): &&mut (u32, u64, u32, PushTrace)| {
+                (*push_slot, *id_ms, *number) == (slot, conn_id_ms, event.number())
                     && push.outcome == PushOutcome::None
             };
             // The event of the push itself may have been overwritten.
@@ -280,14 +281,14 @@ impl PushTraces {
     }
 
     fn for_client(&self, slot: u32, id_ms: u64) -> Vec<PushTrace> {
-        let own = self.0.iter().filter(|(of, id, ..)| (*of, *id) == (slot, id_ms));
-        let own: Vec<PushTrace> = own.map(|(.., push)| *push).collect();
-        own[own.len().saturating_sub(PUSHES_SHOWN_MAX)..].to_vec()
+        let pushes = self.0.iter().filter(|(push_slot, id, ..)| (*push_slot, *id) == (slot, id_ms));
+        let pushes: Vec<PushTrace> = pushes.map(|(.., push)| *push).collect();
+        pushes[pushes.len().saturating_sub(PUSHES_SHOWN_MAX)..].to_vec()
     }
 
     fn disconnected(&self, is_connected: impl Fn(u32, u64) -> bool) -> Vec<(u64, PushTrace)> {
-        let gone = self.0.iter().filter(|(slot, id_ms, ..)| !is_connected(*slot, *id_ms));
-        gone.map(|(_, id_ms, _, push)| (*id_ms, *push)).collect()
+        let closed = self.0.iter().filter(|(slot, id_ms, ..)| !is_connected(*slot, *id_ms));
+        closed.map(|(_, id_ms, _, push)| (*id_ms, *push)).collect()
     }
 }
 
@@ -302,8 +303,8 @@ impl OwnerState {
             if let Some(service) =
                 self.services().at(slot).filter(|service| filter.matches_name(service))
             {
-                // To count an instance takes an eighth of the time of a record, so a service with
-                // 100,000 ends the query.
+                // Counting an instance costs an eighth of visiting a record, so a service with
+                // 100,000 instances ends the query.
                 let counted =
                     service.cached_counts().map_or_else(|| service.counts().instances, |_| 0);
                 visits = visits.saturating_sub(counted as usize / 8);
@@ -316,7 +317,7 @@ impl OwnerState {
         InspectionReply::Services { rows, next: (slot < end).then_some(slot) }
     }
 
-    /// Instances of all states, healthy or not, enabled or not.
+    /// Lists all instances, including unhealthy and disabled ones.
     pub(crate) fn inspect_targets(
         &self,
         from: (u32, u32),
@@ -362,9 +363,9 @@ impl OwnerState {
 }
 
 impl RowFilter {
-    /// Names are elsewhere in memory than the records, so they are read only if they matter.
+    /// Reads the name only if the filter needs it, because names are stored apart from the records.
     fn matches_name(&self, service: &Service) -> bool {
-        self.namespace.as_deref().is_none_or(|wanted| service.key.namespace() == wanted)
+        self.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
             && (self.text.is_empty() || service.key.grouped().contains(&self.text))
     }
 }

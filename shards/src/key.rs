@@ -23,7 +23,7 @@ pub struct ConnKey {
 }
 
 impl ConnKey {
-    /// The key that stands for a call of the HTTP API on its home core, which has no connection
+    /// The key that represents an HTTP API call on its home core; such a call has no connection
     /// record. No connection has this slot.
     pub const fn from_ticket(home: Home, ticket: u32) -> Self {
         Self { home, slot: u32::MAX, generation: ticket }
@@ -41,7 +41,8 @@ impl ConnKey {
 /// A client that publishes instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ClientKey {
-    /// A connection. Its key is spelled out, so that this type is no larger than a [`ConnKey`].
+    /// A connection. The fields of its key are inlined, so that this type is no larger than a
+    /// [`ConnKey`].
     Connection { home: Home, slot: u32, generation: u32 },
     /// A client over HTTP, which keeps its instance alive by heartbeats: both halves of its
     /// [`Registration`](crate::distro::registration::Registration).
@@ -70,12 +71,12 @@ impl ClientKey {
     }
 }
 
-/// Number of another node on this one, different for each start of that node.
+/// This node's number for another node, different for each start of that node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Peer(pub u8);
 
 impl Peer {
-    /// Stands for the last run of this node.
+    /// Represents the previous run of this node.
     pub const EARLIER: Self = Self(0);
 
     /// Placeholder for the node to which a client has moved, until its registration arrives.
@@ -90,10 +91,10 @@ impl From<ConnKey> for ClientKey {
     }
 }
 
-/// Bytes of one part of a name, whatever the parameter check allows.
+/// Maximum bytes of one part of a name, regardless of the parameter check.
 pub const NAME_PART_BYTES_MAX: usize = u16::MAX as usize;
 
-/// A name that no service or config can have.
+/// An invalid service or config name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NameError;
 
@@ -162,7 +163,7 @@ impl ServiceKey {
         &self.text[self.namespace_bytes as usize + self.group_bytes as usize + 4..]
     }
 
-    /// Its slot. Takes about 50 ns.
+    /// Takes about 50 ns.
     pub fn slot(&self) -> u32 {
         slot_of(&self.text)
     }
@@ -185,7 +186,7 @@ impl fmt::Debug for ServiceKey {
 pub struct ConfigName<'a> {
     pub data_id: &'a str,
     pub group: &'a str,
-    /// Never blank: `public` is spelled out.
+    /// Never blank: the default namespace is stored as `public`.
     pub namespace: &'a str,
 }
 
@@ -203,7 +204,7 @@ impl ConfigName<'_> {
 
     /// Whether each part is valid in a key: not too long, and without NUL, which separates the
     /// parts in sorted name lists.
-    pub fn fits(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let fits = |part: &str| part.len() <= NAME_PART_BYTES_MAX && !part.contains('\0');
         [self.data_id, self.group, self.namespace].into_iter().all(fits)
     }
@@ -222,9 +223,9 @@ impl ConfigKey {
     /// Validates and joins the parts.
     ///
     /// # Errors
-    /// The name does not [fit](ConfigName::fits).
+    /// The name is not [valid](ConfigName::is_valid).
     pub fn new(name: ConfigName<'_>) -> Result<Self, NameError> {
-        name.fits().then(|| Self::from_valid(name)).ok_or(NameError)
+        name.is_valid().then(|| Self::from_valid(name)).ok_or(NameError)
     }
 
     /// Joins parts that `accept` or a decoder has validated.
@@ -312,12 +313,10 @@ pub struct CoreMap {
 }
 
 impl CoreMap {
-    /// The core that holds a slot.
     pub fn core_of_slot(self, slot: u32) -> Core {
         Core((slot * u32::from(self.cores) / SLOTS) as u16)
     }
 
-    /// The core that holds this service.
     pub fn owner(self, service: &ServiceKey) -> Owner {
         Owner(self.core_of_slot(slot_of(service.text())))
     }
@@ -333,7 +332,5 @@ impl CoreMap {
     }
 }
 
-/// The default namespace.
 pub const PUBLIC: &str = "public";
-/// The default group.
 pub const DEFAULT_GROUP: &str = "DEFAULT_GROUP";

@@ -22,7 +22,7 @@ pub const FILTERED_BODIES_MAX: usize = 16;
 /// Once the cached bodies of a service have this many bytes, further ones are built for each use.
 pub const FILTERED_BYTES_MAX: usize = 4 << 20;
 
-/// Subscriptions of one service that are processed in a row before the next service has its turn.
+/// Subscriptions of one service that are processed consecutively before the next service.
 pub const FAN_SLICE: usize = 128;
 
 /// The limits of a core's push window (`home::push::window`); naming and config have one each.
@@ -56,13 +56,13 @@ pub const VISITS_PER_TURN_MAX: usize = 8 * PUSHES_PER_TURN_MAX;
 pub const TIMERS_PER_TURN_MAX: usize = 1_024;
 
 /// Effects (messages, closed connections) after which a turn stops checking timers; each costs some
-/// 10 µs. Without this limit, a hundred thousand clients that fell silent together got their
+/// 10 µs. Without this limit, a hundred thousand clients that went idle together got their
 /// detection requests in one turn, which blocked all other requests for half a second.
 pub const TIMER_EFFECTS_MAX: usize = 16;
 
 /// Capacity that vectors reused in every turn (effects, messages to other cores) keep. More is
 /// freed, or one burst would cost its memory for ever.
-pub const ENTRIES_KEPT: usize = 256;
+pub const RETAINED_CAPACITY: usize = 256;
 
 /// A reconnect storm: at least so many setups on one core, in each of so many consecutive windows
 /// of this length. 500 a second for five seconds is more than a busy start of a few services, and
@@ -133,8 +133,8 @@ pub const POLL_MS_MAX: u32 = 600_000;
 /// may have exited, so it cannot count as outdated forever.
 pub const POLL_RECEIPT_MS: u64 = 300_000;
 
-/// Changes whose polls one core counts, and counts (one for each change, address and tag, some 150
-/// bytes). Beyond either, the oldest changes are forgotten, and counted.
+/// Changes whose polls one core counts, and receipts (one for each change, address and tag, some
+/// 150 bytes). Beyond either limit, the oldest changes are evicted, and the evictions are counted.
 pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
 pub const POLL_RECEIPTS_MAX: usize = 32_768;
 
@@ -150,7 +150,7 @@ pub const VERIFY_WAIT_MS: u32 = 500;
 /// responses are sent immediately, and notifications follow.
 pub const DEFERRED_CONTEXTS_PER_CORE_MAX: usize = 16_384;
 
-/// Configs that a verification round names. A round for more verifies all configs.
+/// Configs that one verification round lists. With more, it verifies all configs.
 pub const CONFIGS_PER_ROUND_MAX: usize = 4_096;
 
 /// Deletions that wait for a verification round, for the fuzzy watches of one connection. The
@@ -265,7 +265,7 @@ pub const CLEANED_PER_TICK_MAX: usize = 1_024;
 pub const UNSAVED_CHANGES_MIN: usize = 4_096;
 
 /// Recent changes whose time a home core keeps to measure push latency, 8 bytes each. An
-/// acknowledgement whose change was displaced is counted, not measured.
+/// acknowledgement whose change was evicted is counted, not measured.
 pub const CHANGE_TIMES: usize = 16_384;
 
 /// Instances of one core that are kept alive by heartbeats: some 150 bytes each besides the
@@ -374,7 +374,7 @@ pub const JOURNAL_HOLD_MS: u64 = 15_000;
 pub const LIST_HOLD_MS: u64 = 15_000;
 
 /// Milliseconds for which a journal without readers is kept, for a reader that reconnects.
-pub const JOURNAL_KEPT_MS: u64 = 60_000;
+pub const JOURNAL_RETENTION_MS: u64 = 60_000;
 
 /// The sizes of the bounded queues between two cores, in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -389,7 +389,6 @@ pub struct QueueLimits {
 }
 
 impl QueueLimits {
-    /// The limits for a node with this many cores.
     pub const fn for_cores(cores: usize) -> Self {
         let share = QUEUE_REQUESTS_PER_CORE / cores;
         let requests_max =
@@ -397,7 +396,6 @@ impl QueueLimits {
         Self { requests_max, requests_reserved: requests_max / 4, changes_max: requests_max / 4 }
     }
 
-    /// Capacity of the queue that carries requests.
     pub const fn request_capacity(self) -> usize {
         self.requests_max
     }
@@ -420,9 +418,9 @@ pub const DISTRO_COMPARE_MS: u64 = 3_000;
 /// deregistered. By then a stale copy on another node has missed its heartbeats.
 pub const TOMBSTONE_TTL_MS: u64 = 60_000;
 
-/// How often slots that differ are sent to another node without a pause. After that the next
-/// regular comparison decides.
-pub const REPAIRS_AT_ONCE_MAX: u32 = 10;
+/// How many times in a row differing slots are sent to another node without a pause. After that the
+/// next regular comparison decides.
+pub const CONSECUTIVE_REPAIRS_MAX: u32 = 10;
 
 /// Forwarded calls of one core that await another node's response. Beyond it they are executed
 /// locally, and two nodes hold the client's instance for a while.
@@ -433,7 +431,7 @@ pub const FORWARDED_CALLS_MAX: usize = 10_000;
 /// publications expire, next to the new one if they differ.
 pub const REPLACED_SEARCHED_MAX: usize = 1_000;
 
-/// Bytes of changes that are joined to one message to another node.
+/// Bytes of changes that are batched into one message to another node.
 pub const JOINED_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of changes that may wait to be sent to one node. Beyond it they are dropped, and the slots

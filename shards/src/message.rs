@@ -22,7 +22,7 @@ pub mod result;
 pub mod waiter;
 
 use crate::auth::{Denial, Subject};
-use crate::budget::Rejection;
+use crate::budget::BudgetRejection;
 use crate::distro;
 use crate::durable::answer::{CommandReply as Decision, CommitError};
 use crate::durable::query::StateQuery;
@@ -89,11 +89,10 @@ pub enum Message<'a> {
     ServerCheck { conn: ConnKey, stream: u32 },
     /// A client's response to a push. Only the id and `result_code == 200` matter.
     Ack { conn: ConnKey, request_id: u64, accepted: bool },
-    /// A client's response to the metrics query of a [`CoreRequest::QueryClients`]: its whole
-    /// JSON.
+    /// A client's full JSON response to the metrics query of a [`CoreRequest::QueryClients`].
     Metrics { conn: ConnKey, request_id: u64, json: &'a [u8] },
-    /// The connection's send side is congested (the client leaves more unread than the limit), or
-    /// has recovered. A congested connection gets no pushes; when it recovers, it gets the latest
+    /// The connection became congested (the client's unread output exceeds the limit), or has
+    /// recovered. A congested connection gets no pushes; when it recovers, it gets the latest
     /// state.
     Congested { conn: ConnKey, congested: bool },
     /// A call of the HTTP API. It always gets one [`crate::message::effect::Effect::ApiReply`] with
@@ -117,7 +116,7 @@ pub enum Message<'a> {
     Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
     /// On the Raft core: the result of an [`crate::message::effect::Effect::ReadState`] or
     /// `Effect::Lock`, exactly one for each.
-    StateRead { to: Core, waiter: Waiter, answer: result::CallResult },
+    StateRead { to: Core, waiter: Waiter, result: result::CallResult },
     /// On the Raft core: becomes a [`CoreReply::LockNotice`] for the waiter's home core.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
@@ -131,7 +130,7 @@ pub enum CoreRequest {
     /// Removes what this connection publishes for the service. With stream 0 the client has
     /// disconnected, and the request is mandatory.
     Withdraw { waiter: Waiter, service: ServiceKey },
-    /// Marks what this connection publishes for the service. Mandatory.
+    /// Marks this connection's publication of the service for retention. Mandatory.
     Retain { conn: ConnKey, service: ServiceKey, reason: RetainReason },
     /// Deregisters an address that this connection does not publish: its client may have done so on
     /// an earlier connection.
@@ -144,7 +143,7 @@ pub enum CoreRequest {
     /// The home core has no subscriber of the service left. Mandatory.
     Uninterested { service: ServiceKey },
     /// The same call as in `ApiCall`, made by a gRPC request. The reply is `Response`.
-    Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseWriter },
+    Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseEncoder },
     /// To the directory core: starts a fuzzy watch.
     Watch { waiter: Waiter, watch: Box<Watch> },
     /// To the directory core: ends a fuzzy watch. With stream 0 the client has disconnected, and
@@ -177,7 +176,6 @@ pub enum CoreRequest {
     Distro { waiter: Waiter, request: Box<distro::Request> },
 }
 
-/// The reason of a [`CoreRequest::Retain`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetainReason {
     /// The client's SDK registers again late, so the publication needs a longer grace period.
@@ -190,9 +188,9 @@ pub enum RetainReason {
 
 /// Encodes the response to a gRPC request, on the core that has the result.
 #[derive(Debug, Clone, Copy)]
-pub struct ResponseWriter(pub fn(result::CallResult) -> Body);
+pub struct ResponseEncoder(pub fn(result::CallResult) -> Body);
 
-impl PartialEq for ResponseWriter {
+impl PartialEq for ResponseEncoder {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::fn_addr_eq(self.0, other.0)
     }
@@ -208,9 +206,14 @@ pub enum CoreReply {
     Queried { waiter: Waiter, service: ServiceKey, revision: u64, body: Body },
     /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
     /// is the key of the request, if the connection publishes nothing for that service.
-    Rejected { waiter: Waiter, kind: Kind, rejection: Rejection, unpublished: Option<ServiceKey> },
+    Rejected {
+        waiter: Waiter,
+        kind: Kind,
+        rejection: BudgetRejection,
+        unpublished: Option<ServiceKey>,
+    },
     /// The response to an `ApiCall`.
-    ApiReply { waiter: Waiter, answer: result::CallResult },
+    ApiReply { waiter: Waiter, result: result::CallResult },
     /// A [`CoreRequest`] without a client to respond to was executed.
     Confirmed,
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the

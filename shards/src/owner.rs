@@ -61,7 +61,7 @@ use crate::message::checked_call::CheckedCall;
 use crate::message::effect::{Effect, Effects};
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
-use crate::message::{CoreReply, CoreRequest, ResponseWriter};
+use crate::message::{CoreReply, CoreRequest, ResponseEncoder};
 use crate::naming::host::Host;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::{Service, Services};
@@ -115,12 +115,12 @@ pub struct OwnerState {
     proposals: Proposals,
     heartbeats: Heartbeats,
     health: HealthChecks,
-    /// `None` on a node that runs alone.
+    /// `None` on a standalone node.
     distro: Option<Distro>,
     retention: Retention,
     pollers: Pollers,
     pub(crate) list_readers: ListReaders,
-    /// The node is stopping: clients cannot send heartbeats any more, so none is removed for that.
+    /// The node is stopping: clients cannot send heartbeats any more, so no instance expires.
     stopping: bool,
 }
 
@@ -223,7 +223,7 @@ impl OwnerState {
                 CoreReply::Confirmed
             }
             CoreRequest::Read { waiter, call, write } => {
-                let ResponseWriter(write) = write;
+                let ResponseEncoder(write) = write;
                 CoreReply::Response { waiter, body: write(self.execute(now, *call)) }
             }
             CoreRequest::Watch { waiter, watch } => self.directory.watch(now, from, waiter, watch),
@@ -237,7 +237,7 @@ impl OwnerState {
             }
             CoreRequest::ApiCall { waiter, call } => {
                 let result = self.execute(now, *call);
-                CoreReply::ApiReply { waiter, answer: result }
+                CoreReply::ApiReply { waiter, result }
             }
             CoreRequest::Propose { .. }
             | CoreRequest::Listeners { .. }
@@ -271,8 +271,8 @@ impl OwnerState {
                 return None;
             }
             Request::Compare => {
-                cx.services.exchange_mut()?.compare();
-                Reply::Applied { differ: Vec::new() }
+                cx.services.exchange_mut()?.request_comparison();
+                Reply::Applied { mismatched: Vec::new() }
             }
             Request::Members(members) => {
                 *self.env.members.as_mut()? = members;
@@ -289,13 +289,13 @@ impl OwnerState {
                 if self.distro.as_mut().is_some_and(|it| it.query_node(from, waiter, to, query)) {
                     return None;
                 }
-                let answer =
+                let result =
                     CallResult::Rejected(CallError::busy("Too many pending forwarded calls."));
-                return Some(CoreReply::ApiReply { waiter, answer });
+                return Some(CoreReply::ApiReply { waiter, result });
             }
-            Request::CallResponse { call, response: answer } => {
+            Request::CallResponse { call, response: result } => {
                 if let Some(distro) = &mut self.distro {
-                    distro.on_call_response(call, answer, out);
+                    distro.on_call_response(call, result, out);
                 }
                 Reply::Done
             }
@@ -304,20 +304,18 @@ impl OwnerState {
             }
             Request::Edits => cx.services.take_unsaved(cx.env),
             Request::Published { from } => distro::snapshot_page(cx.services, from),
-            Request::Retained { peer, from } => distro::held_page(cx.services, peer, from),
+            Request::Retained { peer, from } => distro::remote_page(cx.services, peer, from),
             Request::Apply { peer, items, digests } => {
                 distro::apply_items(cx, heartbeats, retention, peer, &items);
                 let compared = cx.services.exchange_mut().zip(digests);
                 let differ = compared.map(|(local, digests)| local.differ(peer, &digests));
-                Reply::Applied { differ: differ.unwrap_or_default() }
+                Reply::Applied { mismatched: differ.unwrap_or_default() }
             }
-            Request::Departed { peer, is_departed: is_gone } => {
-                retention.set_departed(peer, is_gone);
+            Request::Departed { peer, is_departed } => {
+                retention.set_departed(peer, is_departed);
                 Reply::Done
             }
-            Request::Purge { peer, from, scope: part } => {
-                retention.purge_page(cx, peer, from, part)
-            }
+            Request::Purge { peer, from, scope } => retention.purge_page(cx, peer, from, scope),
             Request::Link(request) => Reply::Link(match &mut self.distro {
                 Some(distro) => {
                     distro.link_request(cx, heartbeats, retention, (from, waiter), request)?
@@ -325,13 +323,13 @@ impl OwnerState {
                 None => LinkReply::Closed,
             }),
         };
-        Some(CoreReply::ApiReply { waiter, answer: CallResult::Distro(Box::new(reply)) })
+        Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
     }
 
     /// Forwards the call if another node is responsible for its client; the reply then follows
     /// later. Returns whether it did.
     pub fn forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
-        self.distro.as_mut().is_some_and(|distro| distro.hand_over(&self.env, from, waiter, call))
+        self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
     }
 
     /// Executes a call that another node has forwarded.
@@ -344,10 +342,10 @@ impl OwnerState {
     }
 
     /// Emits the `CoreReply::Changed`, `CoreReply::NameChanged` and `CoreRequest::UpdateName`
-    /// messages that are due and have room, at most `CHANGES_PER_TURN_MAX` of each per core.
-    /// Messages to this core itself are included; the shard handles them. True if something has to
-    /// wait, for room or because its large list was built just before. What exceeds the limit per
-    /// turn shows only in [`Self::pending`].
+    /// messages that are due and have credit, at most `CHANGES_PER_TURN_MAX` of each per core.
+    /// Messages to this core itself are included; the shard handles them. Returns true if a message
+    /// must wait for credit, or because its large list was just built. Messages beyond the per-turn
+    /// limit show only in [`Self::pending`].
     pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
         let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
@@ -366,7 +364,6 @@ impl OwnerState {
         }
     }
 
-    /// Whether [`Self::drain`] has work.
     pub fn pending(&self) -> bool {
         let distro = self.distro.as_ref().zip(self.services.exchange());
         self.services.pending(&self.env)
@@ -432,15 +429,14 @@ impl OwnerState {
         !self.stopping && self.health.check(now, env, wheel, services, proposals, effects)
     }
 
-    /// A probe ended.
     pub fn on_probe_done(&mut self, now: Now, ticket: ProbeId, outcome: ProbeOutcome) {
-        if let Some(verdict) = self.health.probed(now, &self.env, &mut self.wheel, ticket, outcome)
+        if let Some(result) =
+            self.health.on_probe_done(now, &self.env, &mut self.wheel, ticket, outcome)
         {
-            opt_in_checks::apply_check_result(&mut self.services, now, &verdict);
+            opt_in_checks::apply_check_result(&mut self.services, now, &result);
         }
     }
 
-    /// A datagram was acknowledged.
     pub fn acknowledged(&mut self, now: Now, from: SocketAddr, number: u64) {
         let run_time_ms = self.env.run_time_ms(now);
         self.pollers.acknowledged(from, number, run_time_ms, &mut self.wheel);
@@ -481,7 +477,6 @@ impl OwnerState {
         self.services.iter().map(|service| service.interest.iter().count()).sum()
     }
 
-    /// The service of this name.
     pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
         self.services.service(key)
     }
@@ -499,7 +494,11 @@ impl OwnerState {
     }
 
     /// The record of an instance that is kept alive by heartbeats to this node.
-    pub(crate) fn beat_row(&self, key: &ServiceKey, host: &Host) -> Option<HeartbeatRow<'_>> {
+    pub(crate) fn heartbeat_record(
+        &self,
+        key: &ServiceKey,
+        host: &Host,
+    ) -> Option<HeartbeatRow<'_>> {
         let id = self.services.find(key)?;
         self.heartbeats().at(self.heartbeats().find(id, host.ip(), host.port())?)
     }
@@ -524,18 +523,18 @@ impl OwnerState {
 
     /// For the metrics.
     pub fn counts(&self) -> ServiceCounts {
-        let (silent, expired) = self.heartbeats.timeouts();
+        let (timed_out, expired) = self.heartbeats.timeouts();
         ServiceCounts {
             names: self.directory.names(),
             patterns: self.directory.patterns(),
             heartbeats: self.heartbeats().len(),
             pollers: self.pollers.len(),
-            timed_out: silent,
+            timed_out,
             expired,
             datagrams: self.pollers.sent,
             datagrams_acknowledged: self.pollers.acknowledged,
-            pollers_dropped: self.pollers.given_up,
-            ..self.services.census()
+            pollers_dropped: self.pollers.dropped,
+            ..self.services.counts()
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::naming::rules::NamingSettings;
 pub struct Settings {
     /// `nacre.connection.idle-ms`: after this idle time a client gets a detection request.
     pub idle_ms: u32,
-    /// How long a client may take to respond to it.
+    /// How long a client may take to respond to a detection request.
     pub detection_ms: u32,
     /// How long a connection may stay open without a ConnectionSetup.
     pub setup_ms: u32,
@@ -40,14 +40,12 @@ pub struct Settings {
     pub configs_may_lag: bool,
     /// Whether the abilities of the AI registry are announced.
     pub has_ai: bool,
-    /// Settings of the naming module.
     pub naming: NamingSettings,
-    /// Settings of the config module.
     pub config: config::rules::ConfigSettings,
     /// The sizes of the queues between cores, if not those of [`QueueLimits::for_cores`]. The
     /// simulation uses small ones.
     pub queues: Option<QueueLimits>,
-    /// A bug that the simulation has to find.
+    /// A bug that the simulation must detect.
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
 }

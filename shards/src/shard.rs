@@ -15,7 +15,7 @@ use crate::home::latency::Delivery;
 use crate::home::turn::{Phase, Turn};
 use crate::inspect::{Clock, clients};
 use crate::key::{ConnKey, Core, CoreMap, Home, Owner};
-use crate::limits::{ENTRIES_KEPT, FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, STALL_WINDOW_MS};
+use crate::limits::{FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, RETAINED_CAPACITY, STALL_WINDOW_MS};
 use crate::message::effect::{Effect, Effects};
 use crate::message::inspection::{Inspection, InspectionReply};
 use crate::message::result::CallResult;
@@ -155,8 +155,8 @@ impl Shard {
                 self.owner.catch_up(now);
                 self.blocked_at = None;
             }
-            Message::StateRead { to, waiter, answer } => {
-                self.notifier.queue_reply(to, CoreReply::ApiReply { waiter, answer });
+            Message::StateRead { to, waiter, result } => {
+                self.notifier.queue_reply(to, CoreReply::ApiReply { waiter, result });
                 self.blocked_at = None;
             }
             Message::LockNotice { waiter, reply } => {
@@ -255,7 +255,7 @@ impl Shard {
     }
 
     fn sender_pending(&self) -> bool {
-        self.owner.pending() || self.notifier.pending()
+        self.owner.pending() || self.notifier.has_pending()
     }
 
     /// Whether the node has finished starting. Until then every unary call fails with errorCode 300
@@ -274,7 +274,6 @@ impl Shard {
         self.home.cx.env.config_tables.modules().local()
     }
 
-    /// The peer address of a connection.
     pub fn peer_ip(&self, conn: ConnKey) -> Option<IpAddr> {
         self.home.cx.conns.get(conn).map(|connection| connection.peer_ip())
     }
@@ -290,7 +289,6 @@ impl Shard {
         self.home.cx.conns.get(conn).map(|connection| connection.id())
     }
 
-    /// The current metrics.
     pub fn counts(&self) -> ShardMetrics {
         collect_metrics(&self.home, &self.owner)
     }
@@ -303,18 +301,19 @@ impl Shard {
 
     /// Sends the changes and names that fit into the queues; this core has no limit.
     fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
-        let own = usize::from(self.core.0);
+        let local = usize::from(self.core.0);
         self.credit.replies.clear();
         self.credit.replies.extend_from_slice(changes);
-        self.credit.replies[own] = usize::MAX;
+        self.credit.replies[local] = usize::MAX;
         self.credit.requests.clear();
         self.credit.requests.extend(self.home.cx.env.queues.credit());
-        self.credit.requests[own] = usize::MAX;
-        let mut left = self.notifier.drain(&mut self.credit.replies, &mut self.sent);
-        left |= self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
-        self.blocked_at = left.then_some(now.tick_ms);
+        self.credit.requests[local] = usize::MAX;
+        let mut is_blocked = self.notifier.drain(&mut self.credit.replies, &mut self.sent);
+        is_blocked |=
+            self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
+        self.blocked_at = is_blocked.then_some(now.tick_ms);
         self.flush_sent(now, effects);
-        self.local.shrink_to(ENTRIES_KEPT);
+        self.local.shrink_to(RETAINED_CAPACITY);
     }
 
     /// Sends what the owner side has put into [`Shard::sent`].
@@ -323,24 +322,24 @@ impl Shard {
         self.turn(now, effects, |home, _, turn| {
             sent.drain(..).for_each(|effect| send(home, effect, turn));
         });
-        sent.shrink_to(ENTRIES_KEPT);
+        sent.shrink_to(RETAINED_CAPACITY);
         self.sent = sent;
     }
 
-    /// Runs `act` on this core, then handles the core requests it sent to this core.
+    /// Runs `action` on this core, then handles the core requests it sent to this core.
     fn turn(
         &mut self,
         now: Now,
         effects: &mut Effects,
-        act: impl FnOnce(&mut HomeState, &mut OwnerState, &mut Turn<'_>),
+        action: impl FnOnce(&mut HomeState, &mut OwnerState, &mut Turn<'_>),
     ) {
-        let lived_ms = now.tick_ms.saturating_sub(self.stalled_ms);
+        let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
         if self.has_lost_clients {
             self.has_lost_clients = false;
-            self.home.cx.conns.set_stall_window(lived_ms + STALL_WINDOW_MS);
+            self.home.cx.conns.set_stall_window(run_time_ms + STALL_WINDOW_MS);
         }
-        let mut turn = Turn { now, run_time_ms: lived_ms, effects, local: &mut self.local };
-        act(&mut self.home, &mut self.owner, &mut turn);
+        let mut turn = Turn { now, run_time_ms, effects, local: &mut self.local };
+        action(&mut self.home, &mut self.owner, &mut turn);
         while let Some(request) = turn.local.pop_front() {
             self.blocked_at = None;
             let core = self.core;
@@ -366,8 +365,8 @@ fn respond(
             turn.effects.push(Effect::Propose { from, waiter, purpose, command });
             None
         }
-        CoreRequest::ReadState { waiter, query: question } => {
-            turn.effects.push(Effect::ReadState { from, waiter, query: question });
+        CoreRequest::ReadState { waiter, query: state_query } => {
+            turn.effects.push(Effect::ReadState { from, waiter, query: state_query });
             None
         }
         CoreRequest::Lock { waiter, call } => {
@@ -378,9 +377,13 @@ fn respond(
             home.query_clients(from, waiter, &query, turn);
             None
         }
-        CoreRequest::Inspection { waiter, query: look } => {
-            handle_inspection(home, owner, (turn.now, turn.run_time_ms), (from, waiter), *look)
-        }
+        CoreRequest::Inspection { waiter, query: inspection } => handle_inspection(
+            home,
+            owner,
+            (turn.now, turn.run_time_ms),
+            (from, waiter),
+            *inspection,
+        ),
         CoreRequest::Distro { waiter, request } => {
             let mut sent = Vec::new();
             let reply = owner.distro(turn.now, from, waiter, *request, &mut sent);
@@ -389,13 +392,15 @@ fn respond(
         }
         CoreRequest::Reset { waiter, reset } => {
             home.cx.conns.reset(&mut home.cx.env, &reset, turn);
-            Some(CoreReply::ApiReply { waiter, answer: CallResult::Done })
+            Some(CoreReply::ApiReply { waiter, result: CallResult::Done })
         }
-        CoreRequest::Listeners { waiter, filter: of, from: start } => Some(CoreReply::ApiReply {
+        CoreRequest::Listeners { waiter, filter, from: start } => Some(CoreReply::ApiReply {
             waiter,
-            answer: home.listeners.list_listeners(&home.cx, &of, start),
+            result: home.listeners.list_listeners(&home.cx, &filter, start),
         }),
-        CoreRequest::ApiCall { waiter, call: order } if owner.forward(from, waiter, &order) => None,
+        CoreRequest::ApiCall { waiter, call: checked } if owner.forward(from, waiter, &checked) => {
+            None
+        }
         request => Some(owner.handle(turn.now, from, request)),
     }
 }
@@ -472,10 +477,10 @@ fn inspect(
     let reply = match inspection {
         Inspection::Counts => InspectionReply::Counts(Box::new(collect_metrics(home, owner))),
         Inspection::Service { service } => owner.inspect_service(service),
-        Inspection::Services { from, filter: wanted } => owner.inspect_services(*from, wanted),
-        Inspection::Targets { from, filter: of } => owner.inspect_targets(*from, of),
-        Inspection::Clients { from, filter: wanted } => {
-            home.cx.conns.inspect_clients(run_time_ms, *from, wanted)
+        Inspection::Services { from, filter } => owner.inspect_services(*from, filter),
+        Inspection::Targets { from, filter: selection } => owner.inspect_targets(*from, selection),
+        Inspection::Clients { from, filter } => {
+            home.cx.conns.inspect_clients(run_time_ms, *from, filter)
         }
         Inspection::Subscribers { services } => home.subscriptions.count_subscribers(services),
         Inspection::Listeners { configs } => home.listeners.count_listeners(configs),
@@ -486,8 +491,8 @@ fn inspect(
         Inspection::Connections { id, from } => {
             home.cx.conns.inspect_connections(clock, id.as_deref(), *from)
         }
-        Inspection::Health { service, addresses: places, from } => {
-            owner.inspect_health(clock, service, places, *from)
+        Inspection::Health { service, addresses, from } => {
+            owner.inspect_health(clock, service, addresses, *from)
         }
         Inspection::Ids { conns } => home.cx.conns.inspect_ids(clock, conns),
         Inspection::Published { conn, from } => home.cx.conns.inspect_published(*conn, *from),
@@ -501,21 +506,21 @@ fn inspect(
             owner.inspect_publications(*conn, services, *at)
         }
         Inspection::Publishers { service, at } => owner.inspect_publishers(service, *at),
-        Inspection::Addresses { address: of, at } => {
-            owner.inspect_addresses(clock, of.as_ref(), *at)
+        Inspection::Addresses { address: selection, at } => {
+            owner.inspect_addresses(clock, selection.as_ref(), *at)
         }
-        Inspection::SubscriberRows { filter: which, at, rows } => {
-            clients::subscribers(home, owner, which, *at, *rows)
+        Inspection::SubscriberRows { filter: service_filter, at, rows } => {
+            clients::subscribers(home, owner, service_filter, *at, *rows)
         }
-        Inspection::CountSubscribers { filter: which, at } => {
-            clients::count(home, owner, which, *at)
+        Inspection::CountSubscribers { filter: service_filter, at } => {
+            clients::count(home, owner, service_filter, *at)
         }
         Inspection::Events(_)
         | Inspection::CancelEvents
         | Inspection::ListChange { .. }
         | Inspection::CancelListChange => unreachable!("answered by `inspected`"),
     };
-    CoreReply::ApiReply { waiter, answer: CallResult::InspectionReply(Box::new(reply)) }
+    CoreReply::ApiReply { waiter, result: CallResult::InspectionReply(Box::new(reply)) }
 }
 
 #[cfg(test)]

@@ -28,7 +28,6 @@ use crate::settings::PlantedBug;
 use std::fmt;
 use world::World;
 
-/// Why a run failed.
 #[derive(Debug)]
 pub struct Failure {
     pub seed: u64,
@@ -58,7 +57,7 @@ impl fmt::Display for Failure {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Summary {
     pub calls: u64,
-    pub refused: u64,
+    pub rejected: u64,
     pub pushes: u64,
     pub fuzzy_pushes: u64,
     pub failed_pushes: u64,
@@ -79,7 +78,7 @@ pub struct Summary {
 impl std::ops::AddAssign for Summary {
     fn add_assign(&mut self, other: Self) {
         self.calls += other.calls;
-        self.refused += other.refused;
+        self.rejected += other.rejected;
         self.pushes += other.pushes;
         self.fuzzy_pushes += other.fuzzy_pushes;
         self.failed_pushes += other.failed_pushes;

@@ -15,23 +15,23 @@ pub enum Timer {
     Connection(u32),
     /// The connection in this slot, whose token was rejected: time to make it reconnect.
     Rejected(u32),
-    /// The subscription with this number: ack, coalescing, retry.
+    /// The subscription with this index: ack, coalescing, retry.
     Subscription(u32),
-    /// The service with this number: end of its push delay.
+    /// The service with this index: end of its push delay.
     Service(u32),
     /// Fuzzy watch messages of the connection in this slot.
     Fuzzy(u32),
-    /// The instance with this number in the heartbeat table of an owner core.
+    /// The instance with this index in the heartbeat table of an owner core.
     Heartbeat(u32),
-    /// The probed instance with this number, on its owner core.
+    /// The probed instance with this index, on its owner core.
     Check(u32),
-    /// The polling client's subscription with this number, on the owner core of its service.
+    /// The polling client's subscription with this index, on the owner core of its service.
     Poller(u32),
-    /// The config listener with this number: ack, coalescing, retry.
+    /// The config listener with this index: ack, coalescing, retry.
     Listener(u32),
-    /// The watched service with this number.
+    /// The watched service with this index.
     Watched(u32),
-    /// The held long poll with this number.
+    /// The held long poll with this index.
     Poll(u32),
     /// Config fuzzy watch messages of the connection in this slot.
     ConfigFuzzy(u32),
@@ -67,8 +67,8 @@ pub struct Wheel {
     /// The first tick whose bucket was not taken out yet.
     position: u64,
     /// The remaining entries of the tick that is being processed, and that tick.
-    open: vec::IntoIter<Timer>,
-    open_tick: u64,
+    current: vec::IntoIter<Timer>,
+    current_tick: u64,
 }
 
 impl Default for Wheel {
@@ -77,8 +77,8 @@ impl Default for Wheel {
             buckets: (0..BUCKETS).map(|_| Vec::new()).collect(),
             occupied: [0; BUCKETS / 64],
             position: 0,
-            open: Vec::new().into_iter(),
-            open_tick: 0,
+            current: Vec::new().into_iter(),
+            current_tick: 0,
         }
     }
 }
@@ -87,8 +87,8 @@ impl Wheel {
     /// Inserts an entry that expires at `deadline_ms`, or earlier if that is beyond the span of the
     /// wheel. Returns the tick to store in the record.
     pub fn insert(&mut self, deadline_ms: u64, timer: Timer) -> Tick {
-        let wanted = deadline_ms.div_ceil(BUCKET_MS);
-        let mut tick = wanted.clamp(self.position, self.position + BUCKETS as u64 - 2);
+        let deadline_tick = deadline_ms.div_ceil(BUCKET_MS);
+        let mut tick = deadline_tick.clamp(self.position, self.position + BUCKETS as u64 - 2);
         if tick as Tick == NO_TICK {
             tick += 1;
         }
@@ -110,19 +110,19 @@ impl Wheel {
     /// meantime follow after all others of the current tick, however late they are.
     pub fn next_due(&mut self, now_ms: u64) -> Option<(Timer, Tick)> {
         loop {
-            if let Some(timer) = self.open.next() {
-                return Some((timer, self.open_tick as Tick));
+            if let Some(timer) = self.current.next() {
+                return Some((timer, self.current_tick as Tick));
             }
             // Frees the memory: buckets that kept their capacity would all grow over hours.
-            self.open = Vec::new().into_iter();
+            self.current = Vec::new().into_iter();
             let last = now_ms / BUCKET_MS;
             let Some(tick) = self.next_occupied().filter(|tick| *tick <= last) else {
                 self.position = self.position.max(last + 1);
                 return None;
             };
             let bucket = tick as usize % BUCKETS;
-            self.open = mem::take(&mut self.buckets[bucket]).into_iter();
-            self.open_tick = tick;
+            self.current = mem::take(&mut self.buckets[bucket]).into_iter();
+            self.current_tick = tick;
             self.occupied[bucket / 64] &= !(1 << (bucket % 64));
             self.position = tick + 1;
         }
@@ -130,7 +130,7 @@ impl Wheel {
 
     /// When the next entry expires.
     pub fn next_ms(&self) -> Option<u64> {
-        let open = (!self.open.as_slice().is_empty()).then_some(self.open_tick);
+        let open = (!self.current.as_slice().is_empty()).then_some(self.current_tick);
         open.or_else(|| self.next_occupied()).map(|tick| tick * BUCKET_MS)
     }
 
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_past_deadline_is_due_at_the_next_tick_and_a_long_gap_loses_nothing() {
+    fn past_deadline_fires_at_next_tick_and_none_is_lost_in_a_long_gap() {
         let mut wheel = Wheel::default();
         assert_eq!(due(&mut wheel, 1_000_000), []);
         wheel.insert(5, Timer::Fuzzy(1));
@@ -256,7 +256,7 @@ mod tests {
         let late = [Timer::Connection(100); 4];
         assert!(rest.into_iter().eq((5..100).map(Timer::Connection).chain(late)));
         assert!(wheel.buckets.iter().all(|bucket| bucket.capacity() == 0));
-        assert_eq!((wheel.next_ms(), wheel.open.as_slice().len()), (None, 0));
+        assert_eq!((wheel.next_ms(), wheel.current.as_slice().len()), (None, 0));
     }
 
     #[test]

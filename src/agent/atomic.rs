@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-const TEMPORARY: &str = ".nacre-new-";
+const TEMPORARY_PREFIX: &str = ".nacre-new-";
 const TEMPORARY_DIGITS: usize = 8;
 const SUFFIX: &str = ".tmp";
 const DEFAULT_MODE: u32 = 0o640;
@@ -29,21 +29,21 @@ pub struct Attributes {
 pub struct Replacement {
     pub target: PathBuf,
     content: Vec<u8>,
-    wanted: Attributes,
-    /// Those of the replaced file.
+    requested: Attributes,
+    /// The attributes of the replaced file.
     old: Attributes,
 }
 
 /// A complete, synced file on the target's file system.
-pub struct Written {
+pub struct PreparedFile {
     file: File,
-    /// `None` until the commit, where the file system supports that.
-    name: Option<Temporary>,
+    /// `None` until the commit, if the file system supports unnamed files (`O_TMPFILE`).
+    name: Option<TempPath>,
     target: PathBuf,
 }
 
-/// A name next to the target. Removed when dropped.
-struct Temporary(PathBuf);
+/// A temporary path next to the target. The file is removed on drop.
+struct TempPath(PathBuf);
 
 /// A hidden file next to `target`. Its extension differs, because some programs load hidden files.
 pub fn sibling(target: &Path, prefix: &str) -> PathBuf {
@@ -75,7 +75,7 @@ pub fn directory(path: &Path) -> &Path {
 
 impl Replacement {
     /// Returns `None` if the target already has this content and these attributes.
-    pub fn new(target: &Path, content: Vec<u8>, wanted: Attributes) -> io::Result<Option<Self>> {
+    pub fn new(target: &Path, content: Vec<u8>, requested: Attributes) -> io::Result<Option<Self>> {
         let target = resolve(target)?;
         let metadata = fs::metadata(&target).ok();
         if metadata.as_ref().is_some_and(|old| !old.is_file()) {
@@ -85,14 +85,14 @@ impl Replacement {
             mode: metadata.as_ref().map(|old| old.mode() & 0o777),
             owner: metadata.as_ref().map(|old| (old.uid(), old.gid())),
         };
-        let is_equal = (wanted.mode.or(old.mode), wanted.owner.or(old.owner))
+        let is_equal = (requested.mode.or(old.mode), requested.owner.or(old.owner))
             == (old.mode, old.owner)
             && metadata.is_some_and(|old| old.len() == content.len() as u64)
             && fs::read(&target).is_ok_and(|old| old == content);
-        Ok((!is_equal).then_some(Self { target, content, wanted, old }))
+        Ok((!is_equal).then_some(Self { target, content, requested, old }))
     }
 
-    pub fn write(&self) -> io::Result<Written> {
+    pub fn write(&self) -> io::Result<PreparedFile> {
         let (target, directory) = (self.target.clone(), directory(&self.target));
         fs::create_dir_all(directory)?;
         let mut options = File::options();
@@ -102,21 +102,21 @@ impl Replacement {
             Some(file) => (file, None),
             None => {
                 let path = temporary_path(&target);
-                (options.create_new(true).open(&path)?, Some(Temporary(path)))
+                (options.create_new(true).open(&path)?, Some(TempPath(path)))
             }
         };
         self.fill(&file, Some(&target))?;
         file.sync_all()?;
-        Ok(Written { file, name, target })
+        Ok(PreparedFile { file, name, target })
     }
 
     /// Gives a new file the content, the owner, the mode, and the ACL of `acl_source`.
     pub fn fill(&self, mut file: &File, acl_source: Option<&Path>) -> io::Result<()> {
         file.write_all(&self.content)?;
-        if let Some((user, group)) = self.wanted.owner.or(self.old.owner) {
+        if let Some((user, group)) = self.requested.owner.or(self.old.owner) {
             // Only root may keep another user as the owner, but a member may keep the group.
             match fchown(file, Some(user), Some(group)) {
-                Err(_) if self.wanted.owner.is_none() => drop(fchown(file, None, Some(group))),
+                Err(_) if self.requested.owner.is_none() => drop(fchown(file, None, Some(group))),
                 result => result?,
             }
         }
@@ -125,7 +125,7 @@ impl Replacement {
                 .map_err(|error| io::Error::other(format!("failed to copy the ACL: {error}")))?;
         }
         // With an ACL, the group's bits are its mask.
-        let mode = self.wanted.mode.or(self.old.mode).unwrap_or(DEFAULT_MODE);
+        let mode = self.requested.mode.or(self.old.mode).unwrap_or(DEFAULT_MODE);
         file.set_permissions(Permissions::from_mode(mode))
     }
 }
@@ -149,10 +149,10 @@ fn descriptor_path(file: &File) -> PathBuf {
 }
 
 fn temporary_path(target: &Path) -> PathBuf {
-    sibling(target, &format!("{TEMPORARY}{:0TEMPORARY_DIGITS$x}.", rand::random::<u32>()))
+    sibling(target, &format!("{TEMPORARY_PREFIX}{:0TEMPORARY_DIGITS$x}.", rand::random::<u32>()))
 }
 
-impl Written {
+impl PreparedFile {
     /// Replaces the target. Returns the directory, whose sync makes the replacement durable.
     pub fn commit(self) -> io::Result<File> {
         let directory = File::open(directory(&self.target))?;
@@ -162,7 +162,7 @@ impl Written {
                 // A link cannot replace a file.
                 let path = temporary_path(&self.target);
                 linkat(CWD, descriptor_path(&self.file), CWD, &path, AtFlags::SYMLINK_FOLLOW)?;
-                Temporary(path)
+                TempPath(path)
             }
         };
         fs::rename(&name.0, &self.target).map_err(|error| match error.kind() {
@@ -175,7 +175,7 @@ impl Written {
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TempPath {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.0);
     }
@@ -187,7 +187,7 @@ pub fn remove_leftovers(target: &Path) {
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     for entry in fs::read_dir(directory(&target)).into_iter().flatten().flatten() {
         let other = entry.file_name();
-        let rest = other.as_encoded_bytes().strip_prefix(TEMPORARY.as_bytes());
+        let rest = other.as_encoded_bytes().strip_prefix(TEMPORARY_PREFIX.as_bytes());
         let suffix = rest.and_then(|rest| rest.get(TEMPORARY_DIGITS + 1..)?.strip_prefix(name));
         // Release 0.1.0c wrote no suffix.
         if suffix.is_some_and(|suffix| suffix.is_empty() || suffix == SUFFIX.as_bytes()) {

@@ -5,7 +5,7 @@ use crate::atomic::{self, Attributes, Replacement};
 use crate::backoff::Backoff;
 use crate::context::Context;
 use crate::report::Component;
-use crate::settings::connection::{Connection, Login};
+use crate::settings::connection::{ConnectionSettings, Login};
 use crate::store::{Config, Entry, Instance, Key, Slot, Source, Values};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 const MAGIC: &str = "nacre-agent-cache 1";
 
-/// The least time between two writes.
+/// The minimum time between two writes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Without changes, the cache is rewritten this often to record that it is still current.
@@ -54,7 +54,7 @@ struct Origin {
 }
 
 impl Origin {
-    fn new(connection: &Connection) -> Self {
+    fn new(connection: &ConnectionSettings) -> Self {
         let servers = connection.servers.iter().map(|it| it.endpoint.authority()).collect();
         let user = match &connection.login {
             Login::Password { user, .. } => Some(user.clone()),
@@ -74,7 +74,7 @@ fn header(body: &[u8]) -> String {
     format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
 }
 
-/// Whether the file has other content than a cache of any version, or the start of one.
+/// Whether the file's content is neither a cache of any version nor a prefix of one.
 pub fn is_other_file(path: &Path) -> bool {
     let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
     let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
@@ -101,7 +101,10 @@ pub fn load(context: &Context) {
     }
 }
 
-fn read(path: &Path, own: &Origin) -> Result<Snapshot<Option<Config>, Vec<Instance>>, LoadError> {
+fn read(
+    path: &Path,
+    origin: &Origin,
+) -> Result<Snapshot<Option<Config>, Vec<Instance>>, LoadError> {
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     let metadata = file.metadata()?;
     if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o022 != 0 {
@@ -112,7 +115,7 @@ fn read(path: &Path, own: &Origin) -> Result<Snapshot<Option<Config>, Vec<Instan
     let parts = parts.filter(|(head, body)| *head == header(body).as_bytes());
     let snapshot: Snapshot<_, _> =
         parts.and_then(|(_, body)| serde_json::from_slice(body).ok()).ok_or(LoadError::Corrupt)?;
-    if snapshot.origin.matches(own) { Ok(snapshot) } else { Err(LoadError::OtherSettings) }
+    if snapshot.origin.matches(origin) { Ok(snapshot) } else { Err(LoadError::OtherSettings) }
 }
 
 fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {

@@ -6,7 +6,7 @@ use crate::context::{Context, FileState, set, until};
 use crate::error::Error;
 use crate::process::{self, Process};
 use crate::report::{Component, Event, Limit};
-use crate::settings::Child;
+use crate::settings::ChildSettings;
 use crate::settings::value::OnChange;
 use crate::signals::Signals;
 use crate::store::{self, Key, Source, Values};
@@ -24,10 +24,14 @@ use tokio::time::{sleep, timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the child until it exits or the agent is stopped. Returns the agent's exit code.
-pub async fn supervise(context: &Context, child: &Child, signals: &Signals) -> Result<u8, Error> {
+pub async fn supervise(
+    context: &Context,
+    child: &ChildSettings,
+    signals: &Signals,
+) -> Result<u8, Error> {
     let mut environment = tokio::select! {
         environment = prerequisites(context, child) => environment,
-        () = signals.stop(1) => return Ok(0),
+        () = signals.wait_for_stop(1) => return Ok(0),
     };
     loop {
         // The last good environment outlives a deleted config.
@@ -36,19 +40,19 @@ pub async fn supervise(context: &Context, child: &Child, signals: &Signals) -> R
         let status = tokio::select! {
             biased;
             status = process.wait() => Some(status),
-            () = signals.stop(1) => None,
+            () = signals.wait_for_stop(1) => None,
             () = signals.forward(&process) => None,
             () = restart_due(context, child, &process, &environment) => None,
         };
         let leave = async {
             tokio::select! {
                 () = registration::drain(context), if status.is_none() => {}
-                _ = process.wait() => drop(registration::withdraw(context).await),
+                _ = process.wait() => drop(registration::deregister_all(context).await),
             }
         };
         tokio::select! {
             () = leave => {}
-            () = signals.stop(2) => {}
+            () = signals.wait_for_stop(2) => {}
         }
         let stopped = stop(child, &process).await;
         if status.is_some() || signals.is_stopping() {
@@ -62,7 +66,7 @@ pub async fn supervise(context: &Context, child: &Child, signals: &Signals) -> R
 }
 
 /// Waits until all files exist and the environment is available.
-async fn prerequisites(context: &Context, child: &Child) -> Environment {
+async fn prerequisites(context: &Context, child: &ChildSettings) -> Environment {
     until(&context.files, |states| !states.contains(&FileState::Pending)).await;
     let mut changes = context.store.changes.subscribe();
     if let Some(slot) = child.env.as_ref().map(|key| &context.store.configs[key]) {
@@ -71,7 +75,8 @@ async fn prerequisites(context: &Context, child: &Child) -> Environment {
             () = until(&context.may_fall_back, |may| *may) => {}
         }
     }
-    // A deleted or invalid config must not be worse than no server at all.
+    // Fall back to the last accepted config: a deleted or invalid one must not be worse than an
+    // unreachable server.
     let accepted = || variables(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok();
     loop {
         if let Some(environment) = current_environment(context, child).or_else(accepted) {
@@ -81,8 +86,8 @@ async fn prerequisites(context: &Context, child: &Child) -> Environment {
     }
 }
 
-/// Reports why there is none.
-fn current_environment(context: &Context, child: &Child) -> Option<Environment> {
+/// The child's environment from the current config. Reports the error if it returns `None`.
+fn current_environment(context: &Context, child: &ChildSettings) -> Option<Environment> {
     let Some(key) = &child.env else { return Some(Environment::new()) };
     let values = context.store.values([key], []);
     let result = variables(&values, key, child);
@@ -95,7 +100,7 @@ fn current_environment(context: &Context, child: &Child) -> Option<Environment> 
         }
         Err(error) => {
             if matches!(error, EnvironmentError::TooLarge) {
-                context.report.limit(Limit::EnvironmentBytes);
+                context.report.count_limit(Limit::EnvironmentBytes);
             }
             context.report.fail(Component::Environment, &key.to_string(), error);
         }
@@ -103,13 +108,21 @@ fn current_environment(context: &Context, child: &Child) -> Option<Environment> 
     result.ok()
 }
 
-fn variables(values: &Values, key: &Key, child: &Child) -> Result<Environment, EnvironmentError> {
+fn variables(
+    values: &Values,
+    key: &Key,
+    child: &ChildSettings,
+) -> Result<Environment, EnvironmentError> {
     let config = values.configs.get(key).ok_or(EnvironmentError::Unknown)?;
     let config = config.as_ref().as_ref().ok_or(EnvironmentError::Deleted)?;
     environment::variables(&key.name, config, &child.env_prefix)
 }
 
-fn start(context: &Context, child: &Child, environment: &Environment) -> Result<Process, Error> {
+fn start(
+    context: &Context,
+    child: &ChildSettings,
+    environment: &Environment,
+) -> Result<Process, Error> {
     let (program, mut command) = (&child.command[0], process::command(&child.command));
     // A background process group that reads from the terminal would be stopped.
     if !io::stdin().is_terminal() {
@@ -125,7 +138,7 @@ fn start(context: &Context, child: &Child, environment: &Environment) -> Result<
 /// Reacts to changes of the files and of the environment. Completes when a restart is due.
 fn restart_due(
     context: &Context,
-    child: &Child,
+    child: &ChildSettings,
     process: &Process,
     started_with: &Environment,
 ) -> impl Future<Output = ()> {
@@ -165,7 +178,7 @@ fn restart_due(
 }
 
 /// Stops the child's whole process group, also if the child itself has exited.
-async fn stop(child: &Child, process: &Process) -> ExitStatus {
+async fn stop(child: &ChildSettings, process: &Process) -> ExitStatus {
     process.signal_group(child.stop_signal);
     let ended = async {
         process.wait().await;

@@ -5,7 +5,7 @@ mod login;
 
 use crate::backoff::Backoff;
 use crate::report::{Component, Event, Limit, Report};
-use crate::settings::connection::{Connection as Settings, Server};
+use crate::settings::connection::{ConnectionSettings as Settings, Server};
 use grpc::{CallError, Channel, Responses, UNAUTHENTICATED, UNAVAILABLE};
 use http::HeaderValue;
 use login::LoginError;
@@ -234,7 +234,7 @@ impl Client {
                 Err(CallError::Timeout | CallError::Status(UNAVAILABLE, _)) => {
                     connection.is_suspect.set(true);
                 }
-                Err(CallError::TooLarge) => self.report.limit(Limit::MessageBytes),
+                Err(CallError::TooLarge) => self.report.count_limit(Limit::MessageBytes),
                 _ => {}
             }
             return result;

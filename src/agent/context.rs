@@ -22,9 +22,9 @@ pub struct Context {
     pub is_active: watch::Sender<bool>,
     /// Whether the startup wait for the servers is over, so that older data may be used.
     pub may_fall_back: watch::Sender<bool>,
-    /// By index of `Settings::services`.
+    /// Indexed like `Settings::services`.
     pub registrations: Vec<Registration>,
-    /// By index of `Settings::files`.
+    /// Indexed like `Settings::files`.
     pub files: watch::Sender<Vec<FileState>>,
     /// Signals that a file was replaced.
     pub replacements: watch::Sender<()>,

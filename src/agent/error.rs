@@ -1,9 +1,8 @@
-//! Why the agent or `nacre lock` exits.
+//! Errors that end the agent or `nacre lock`.
 
 use std::io;
 use std::net::SocketAddr;
 
-/// An error that ends the agent or `nacre lock`.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The location of an invalid setting, and the remedy.

@@ -57,7 +57,7 @@ pub async fn request(
         None => exchange(stream, request).await,
     };
     if matches!(result, Err(HttpError::TooLarge)) {
-        report.limit(Limit::ResponseBytes);
+        report.count_limit(Limit::ResponseBytes);
     }
     result
 }

@@ -33,5 +33,4 @@ pub use log::LogWriter;
 pub use run::run;
 pub use settings::options::Options;
 
-/// The log target.
 const LOG: &str = "nacre::agent";

@@ -30,7 +30,7 @@ pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 /// The variables from a config. Linux accepts this much under any stack limit.
 pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;
 
-/// The YAML or JSON config that they come from, which is parsed on the main thread.
+/// A YAML or JSON config that is converted to variables. It is parsed on the main thread.
 pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
 /// The nesting of a YAML config. The parser is recursive.

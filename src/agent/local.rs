@@ -43,7 +43,7 @@ pub fn start(context: &Rc<Context>) -> Result<(), Error> {
         listen(context, address, &permits, dns::serve_tcp)?;
     }
     if let Some(address) = local.redis {
-        let keys = Rc::new(redis::Keys::default());
+        let keys = Rc::new(redis::LastReadVersions::default());
         listen(context, address, &permits, move |context, stream| {
             redis::serve(context, keys.clone(), stream)
         })?;
@@ -74,7 +74,7 @@ fn listen<F: Future + 'static>(
                         drop(permit);
                     });
                 }
-                (Ok(_), Err(_)) => context.report.limit(Limit::Connections),
+                (Ok(_), Err(_)) => context.report.count_limit(Limit::Connections),
                 (Err(error), _) => {
                     context.report.fail(Component::Listener, &subject, error);
                     sleep(ACCEPT_RETRY_DELAY).await;

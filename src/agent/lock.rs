@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::process::Processes;
 use crate::report::Report;
 use crate::run::block_on;
-use crate::settings::connection::{self, Connection};
+use crate::settings::connection::{self, ConnectionSettings};
 use crate::settings::options::ConnectionOptions;
 use crate::settings::value::{Delay, Period};
 use channel::{Message, Sender};
@@ -39,8 +39,8 @@ const LEASE_MIN: Duration = Duration::from_secs(1);
 const LEASE_MAX: Duration = Duration::from_secs(1_800);
 const NAME_BYTES_MAX: usize = 512;
 
-/// Request timeouts that a release may take, and an acquisition beyond `--wait-timeout`: enough for
-/// one failover.
+/// Time allowed for a release, or for an acquisition beyond `--wait-timeout`, in request timeouts:
+/// enough for one failover.
 const FAILOVER_TIMEOUTS: u32 = 3;
 
 const EXPIRED: &str = "its lease could not be renewed in time";
@@ -94,14 +94,14 @@ pub fn run(mut options: Options) -> Result<u8, Error> {
         return Err(Error::Settings("--stop-timeout must be at most half of --lease".into()));
     }
     connection::apply_environment(&mut options.connection);
-    let connection = Connection::new(&options.connection, None).map_err(Error::Settings)?;
+    let connection = ConnectionSettings::new(&options.connection, None).map_err(Error::Settings)?;
     if connection.exposes_credentials() {
         tracing::warn!(target: LOG, "credentials are sent without TLS");
     }
     block_on(run_locked(&options, connection))
 }
 
-async fn run_locked(options: &Options, connection: Connection) -> Result<u8, Error> {
+async fn run_locked(options: &Options, connection: ConnectionSettings) -> Result<u8, Error> {
     let (descendants, mut signals) = (Descendants::adopt()?, Signals::install()?);
     let (request_timeout, report) = (connection.timeout, Rc::new(Report::default()));
     let client = Rc::new(Client::new(connection.into(), report.clone()));

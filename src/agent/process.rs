@@ -78,7 +78,7 @@ impl Processes {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(CommandError::Status(status)),
             Err(_) => {
-                report.limit(Limit::CommandTimeout);
+                report.count_limit(Limit::CommandTimeout);
                 Err(CommandError::Timeout(limit))
             }
         }

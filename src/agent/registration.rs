@@ -25,8 +25,8 @@ const DEREGISTER: &str = "/nacre.naming.v1.NamingService/DeregisterInstance";
 /// The server marks an instance as unhealthy after half of its lease, so two renewals may be lost.
 const RENEWALS_PER_LEASE: u32 = 6;
 
-/// Request timeouts that a shutdown waits for the deregistration: enough for one failover.
-const WITHDRAWAL_TIMEOUTS: u32 = 3;
+/// How long shutdown waits for deregistration, in request timeouts: enough for one failover.
+const DEREGISTER_TIMEOUTS: u32 = 3;
 
 /// Fails if another agent registers one of the instances: its exit would deregister them. A claim
 /// is an abstract socket, which has the scope of the instance's port and ends with the process.
@@ -56,7 +56,7 @@ pub fn is_registered(context: &Context, index: usize) -> bool {
         && state.renewed_at.get().is_some_and(|at| at.elapsed() < lease)
 }
 
-/// Brings the server in line with the desired state of one instance.
+/// Reconciles one instance on the server with its desired state.
 pub async fn maintain(context: Rc<Context>, index: usize) {
     loop {
         let connection = context.client.connection().await;
@@ -86,9 +86,9 @@ async fn maintain_on(context: &Context, index: usize, connection: &Connection) {
         let (desired, actual) = (*state.desired.borrow(), *state.actual.borrow());
         let result = match desired {
             Some(true) if has_lease => context.client.call(connection, RENEW, &request).await,
-            Some(true) => change(context, index, connection, &request, true).await,
+            Some(true) => set_registered(context, index, connection, &request, true).await,
             Some(false) if actual != desired => {
-                change(context, index, connection, &request, false).await
+                set_registered(context, index, connection, &request, false).await
             }
             _ => Ok(()),
         };
@@ -112,7 +112,7 @@ async fn maintain_on(context: &Context, index: usize, connection: &Connection) {
     }
 }
 
-async fn change(
+async fn set_registered(
     context: &Context,
     index: usize,
     connection: &Connection,
@@ -133,7 +133,7 @@ async fn change(
 }
 
 /// Stops the checks and deregisters all instances. Returns whether clients may still use any.
-pub async fn withdraw(context: &Context) -> bool {
+pub async fn deregister_all(context: &Context) -> bool {
     set(&context.is_active, false);
     // An address that this run has never checked may belong to another process.
     let states = || context.registrations.iter().filter(|it| it.desired.borrow().is_some());
@@ -147,7 +147,7 @@ pub async fn withdraw(context: &Context) -> bool {
             until(&state.actual, |actual| *actual == Some(false)).await;
         }
     };
-    let limit = context.settings.connection.timeout * WITHDRAWAL_TIMEOUTS;
+    let limit = context.settings.connection.timeout * DEREGISTER_TIMEOUTS;
     if timeout(limit, deregistered).await.is_err() {
         tracing::warn!(target: LOG, "failed to deregister; the instances expire with their leases");
     }
@@ -156,7 +156,7 @@ pub async fn withdraw(context: &Context) -> bool {
 
 /// Deregisters all instances, and gives their clients time to notice.
 pub async fn drain(context: &Context) {
-    if withdraw(context).await {
+    if deregister_all(context).await {
         sleep(context.settings.drain).await;
     }
 }

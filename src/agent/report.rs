@@ -29,7 +29,6 @@ macro_rules! label {
 }
 
 label! {
-    /// The component that has a problem.
     Component {
         Server: "server",
         Login: "login",
@@ -103,7 +102,6 @@ impl Report {
         self.problems.borrow_mut().remove(&(component, subject.to_owned())).is_some()
     }
 
-    /// Drops the problems of a component that no longer matter.
     pub fn clear_all(&self, component: Component) {
         self.problems.borrow_mut().retain(|(other, _), _| *other != component);
     }
@@ -113,7 +111,7 @@ impl Report {
         tracing::info!(target: LOG, subject, "{}", event.name().replace('_', " "));
     }
 
-    pub fn limit(&self, limit: Limit) {
+    pub fn count_limit(&self, limit: Limit) {
         self.limits.get_or_create(&vec![("limit", limit.name())]).inc();
     }
 

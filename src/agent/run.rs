@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
-/// Request timeouts that the startup waits for a server that is reachable but sends nothing.
+/// How long startup waits for a reachable but unresponsive server, in request timeouts.
 const STARTUP_TIMEOUTS: u32 = 3;
 
 /// Runs the agent on the calling thread. Returns its exit code.
@@ -34,7 +34,6 @@ pub fn run(options: Options) -> Result<u8, Error> {
     block_on(run_tasks(settings))
 }
 
-/// Runs the main task on a single-threaded runtime.
 pub fn block_on(main: impl Future<Output = Result<u8, Error>>) -> Result<u8, Error> {
     log::start()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -74,7 +73,7 @@ fn start_client(context: &Rc<Context>) -> io::Result<()> {
     if connection.exposes_credentials() {
         tracing::warn!(target: LOG, "credentials are sent without TLS");
     }
-    // Orphans come to this process, so that a process group does not stay alive through zombies.
+    // Adopts orphans, so that zombies do not keep a process group alive.
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     let (sigchld, shared) = (signal(SignalKind::child())?, context.clone());
     let startup_timeout = connection.timeout * STARTUP_TIMEOUTS;
@@ -100,11 +99,11 @@ async fn run_until_stopped(context: &Rc<Context>, signals: &Signals) -> Result<u
     if let Some(child) = &context.settings.child {
         return child::supervise(context, child, signals).await;
     }
-    signals.stop(1).await;
+    signals.wait_for_stop(1).await;
     if !context.settings.keeps_registered {
         tokio::select! {
             () = registration::drain(context) => {}
-            () = signals.stop(2) => {}
+            () = signals.wait_for_stop(2) => {}
         }
     }
     Ok(0)
@@ -126,7 +125,7 @@ async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> 
     let mut text = tokio::select! {
         result = work => return result,
         () = sleep(limit) => format!("the files are not complete after {limit:?}"),
-        () = signals.stop(1) => "stopped before the files were complete".to_owned(),
+        () = signals.wait_for_stop(1) => "stopped before the files were complete".to_owned(),
     };
     for (file, state) in context.settings.files.iter().zip(&*context.files.borrow()) {
         if *state == FileState::Pending {

@@ -11,7 +11,7 @@ pub mod value;
 use crate::atomic;
 use crate::limits::{SERVICES_MAX, WATCHES_MAX};
 use crate::store::Key;
-use connection::Connection;
+use connection::ConnectionSettings;
 use file::File;
 use options::{FileOptions, Options, ServiceOptions};
 use rustix::process::Signal;
@@ -27,7 +27,7 @@ const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETAIN_INSTANCES: Duration = Duration::from_secs(15 * 60);
 
 pub struct Settings {
-    pub connection: Rc<Connection>,
+    pub connection: Rc<ConnectionSettings>,
     /// The timeout of `--once` and `--dry-run`.
     pub once: Option<Duration>,
     pub is_dry_run: bool,
@@ -41,12 +41,12 @@ pub struct Settings {
     pub debounce: Duration,
     pub debounce_max: Duration,
     pub command_timeout: Duration,
-    pub local: Local,
-    pub child: Option<Child>,
+    pub local: LocalSettings,
+    pub child: Option<ChildSettings>,
 }
 
 /// The local ports, and the only data that they serve.
-pub struct Local {
+pub struct LocalSettings {
     pub configs: BTreeSet<Key>,
     pub services: BTreeSet<Key>,
     pub http: Option<SocketAddr>,
@@ -56,7 +56,7 @@ pub struct Local {
     pub redis: Option<SocketAddr>,
 }
 
-pub struct Child {
+pub struct ChildSettings {
     pub command: Vec<String>,
     pub env: Option<Key>,
     pub env_prefix: String,
@@ -77,7 +77,8 @@ impl Settings {
         let group = options.group.as_deref().unwrap_or("DEFAULT_GROUP");
         let debounce = options.debounce.map_or(Duration::from_millis(200), |it| it.0);
         let settings = Self {
-            connection: Connection::new(&options.connection, options.namespace.as_deref())?.into(),
+            connection: ConnectionSettings::new(&options.connection, options.namespace.as_deref())?
+                .into(),
             once: options.once.map(|it| it.0).or(options.dry_run.then_some(ONCE_TIMEOUT)),
             is_dry_run: options.dry_run,
             cache: options.cache.clone(),
@@ -126,13 +127,13 @@ impl Settings {
         Ok(())
     }
 
-    /// The configs of files and of the child's environment.
+    /// The configs that files and the child's environment depend on.
     pub fn config_inputs(&self) -> BTreeSet<&Key> {
         let files = self.files.iter().flat_map(|file| &file.configs).map(|(_, key)| key);
         files.chain(self.child.iter().flat_map(|child| &child.env)).collect()
     }
 
-    /// The services of files.
+    /// The services that files depend on.
     pub fn service_inputs(&self) -> BTreeSet<&Key> {
         self.files.iter().flat_map(|file| &file.services).map(|(_, key)| key).collect()
     }
@@ -147,7 +148,7 @@ impl Settings {
 }
 
 /// Prefixes an error with a line of the settings file.
-fn locate(options: &Options, line: Option<u64>, reason: String) -> String {
+fn with_location(options: &Options, line: Option<u64>, reason: String) -> String {
     match (&options.settings, line) {
         (Some(path), Some(line)) => format!("{}:{line}: {reason}", path.display()),
         _ => reason,
@@ -159,10 +160,15 @@ fn services(options: &Options, group: &str) -> Result<Vec<Service>, String> {
     let listed = options.services.iter().map(|item| (Some(item.line), &item.value));
     let mut services: Vec<Service> = Vec::new();
     for (line, item) in flags.into_iter().chain(listed) {
-        let service = Service::new(item.clone(), group).map_err(|it| locate(options, line, it))?;
+        let service =
+            Service::new(item.clone(), group).map_err(|it| with_location(options, line, it))?;
         let label = service.label();
         if services.iter().any(|it| it.label() == label && it.instance.ip == service.instance.ip) {
-            return Err(locate(options, line, format!("{label} is listed twice; remove one")));
+            return Err(with_location(
+                options,
+                line,
+                format!("{label} is listed twice; remove one"),
+            ));
         }
         services.push(service);
     }
@@ -187,17 +193,17 @@ fn files(options: &Options, group: &str) -> Result<Vec<File>, String> {
     let listed = options.files.iter().map(|item| (Some(item.line), item.value.clone()));
     let mut files: Vec<File> = Vec::new();
     for (line, item) in plain.chain(rendered).map(|item| (None, item)).chain(listed) {
-        let file = File::new(item, group).map_err(|reason| locate(options, line, reason))?;
+        let file = File::new(item, group).map_err(|reason| with_location(options, line, reason))?;
         if files.iter().any(|other| other.path == file.path) {
             let reason = format!("{} is listed twice; remove one", file.path.display());
-            return Err(locate(options, line, reason));
+            return Err(with_location(options, line, reason));
         }
         files.push(file);
     }
     Ok(files)
 }
 
-fn local(options: &Options, group: &str) -> Result<Local, String> {
+fn local(options: &Options, group: &str) -> Result<LocalSettings, String> {
     let keys = |names: &[Name]| names.iter().map(|it| it.key(group)).collect::<BTreeSet<_>>();
     let configs = keys(&options.config);
     let data_ids: BTreeSet<_> = configs.iter().map(|key| &key.name).collect();
@@ -217,7 +223,7 @@ fn local(options: &Options, group: &str) -> Result<Local, String> {
     if !groups.is_empty() && options.template.is_empty() {
         return Err("`watch`: only templates take `*`; list each service of the local ports".into());
     }
-    Ok(Local {
+    Ok(LocalSettings {
         configs,
         services,
         http: options.http.map(|it| it.0),
@@ -228,14 +234,14 @@ fn local(options: &Options, group: &str) -> Result<Local, String> {
     })
 }
 
-fn child(options: &Options, group: &str) -> Result<Option<Child>, String> {
+fn child(options: &Options, group: &str) -> Result<Option<ChildSettings>, String> {
     if options.command.is_empty() {
         return match options.env.is_some() || options.on_change.is_some() {
             true => Err("`env` and `on-change` need a child; add a command after --".into()),
             false => Ok(None),
         };
     }
-    Ok(Some(Child {
+    Ok(Some(ChildSettings {
         command: options.command.clone(),
         env: options.env.as_ref().map(|name| name.key(group)),
         env_prefix: options.env_prefix.clone().unwrap_or_else(|| "APP_".to_owned()),

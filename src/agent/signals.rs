@@ -38,7 +38,7 @@ impl Signals {
     }
 
     /// Waits until SIGTERM or SIGINT has been received this many times.
-    pub async fn stop(&self, count: u32) {
+    pub async fn wait_for_stop(&self, count: u32) {
         until(&self.stops, |stops| *stops >= count).await;
     }
 
@@ -46,7 +46,7 @@ impl Signals {
         *self.stops.borrow() > 0
     }
 
-    /// Passes the other signals on. Never completes.
+    /// Forwards the signals in `FORWARDED` to the process. Never completes.
     pub async fn forward(&self, process: &Process) {
         let mut signals = self.others.subscribe();
         loop {

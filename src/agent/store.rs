@@ -72,8 +72,8 @@ pub fn instances(received: Vec<naming::Instance>) -> Vec<Instance> {
     instances
 }
 
-/// The instances that may receive traffic, one per address. One that is not a valid `HOST:PORT`
-/// would make a whole file invalid.
+/// The instances that may receive traffic, one per address. Omits invalid `HOST:PORT` pairs, which
+/// would invalidate a whole file.
 pub fn routable(instances: &[Instance]) -> Vec<&Instance> {
     let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b".:-_%".contains(&byte);
     let is_valid = |it: &&Instance| it.port > 0 && !it.ip.is_empty() && it.ip.bytes().all(is_host);
@@ -108,7 +108,6 @@ pub fn source<T>(slot: &Slot<T>) -> Option<Source> {
     slot.borrow().as_ref().map(|entry| entry.source)
 }
 
-/// Values of configs and services.
 #[derive(Clone, Default)]
 pub struct Values {
     pub configs: BTreeMap<Key, Rc<Option<Config>>>,

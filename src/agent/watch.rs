@@ -61,7 +61,7 @@ impl Watch {
                 () = client.closed(&connection) => Ok(()),
                 result = attempt(&connection) => result,
             };
-            self.interrupt();
+            self.mark_stale();
             if let Err(error) = result {
                 self.fail(error);
                 let delay = self.backoff.borrow_mut().next_delay();
@@ -71,7 +71,7 @@ impl Watch {
     }
 
     /// Records that the server has sent the current state.
-    fn succeed(&self) {
+    fn mark_live(&self) {
         if !self.is_live.replace(true) {
             self.context.store.live_watches.update(|count| count + 1);
         }
@@ -80,11 +80,11 @@ impl Watch {
     }
 
     fn fail(&self, error: impl Display) {
-        self.interrupt();
+        self.mark_stale();
         self.context.report.fail(self.component, &self.key.to_string(), error);
     }
 
-    fn interrupt(&self) {
+    fn mark_stale(&self) {
         if self.is_live.replace(false) {
             // Records the time, if the store was live until now.
             self.context.store.current_at_unix_ms();
@@ -95,7 +95,7 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.interrupt();
+        self.mark_stale();
         self.context.store.watches.update(|count| count - 1);
         self.context.report.remove(self.component, &self.key.to_string());
     }

@@ -10,7 +10,7 @@ use crate::Verb::{Delete, Get, Post, Put};
 use crate::cache::Entry;
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Version};
-use crate::store::{File, Key, Store};
+use crate::store::{ConfigFile, Key, Store};
 use crate::{Context, Document, Error, Response, Result, Route, Rpc, document, search, work};
 use card::{Content, Registration};
 use serde_json::{Value, json};
@@ -27,8 +27,10 @@ pub fn rpcs() -> Vec<Rpc> {
             query_rpc,
         ),
         Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release),
-        Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::single).ephemeral(),
-        Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::batch).ephemeral(),
+        Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_single)
+            .ephemeral(),
+        Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_batch)
+            .ephemeral(),
     ]
 }
 
@@ -54,7 +56,11 @@ impl ResourceType for Agent {
     const PATH: &'static str = "/a2a";
     const NAME_FIELD: &'static str = "agentName";
 
-    fn version_files(record: &Record, version: &Version, content: &Content) -> Result<Vec<File>> {
+    fn version_files(
+        record: &Record,
+        version: &Version,
+        content: &Content,
+    ) -> Result<Vec<ConfigFile>> {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
@@ -67,7 +73,7 @@ impl ResourceType for Agent {
         vec![layout::index_key(&record.name)]
     }
 
-    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<File>> {
+    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
         Ok(Vec::from_iter(latest.map(|content| layout::index_file(record, content))))
     }
 
@@ -128,8 +134,8 @@ async fn query(
     };
     let entry = resources.derived((&record, version), "card", encode).await?;
     let mut card = entry.copy_tree()?;
-    let own = || Registration::parse(card["registrationType"].as_str().unwrap_or_default());
-    if registration.map_or_else(own, Ok)? == Registration::Service {
+    let stored = || Registration::parse(card["registrationType"].as_str().unwrap_or_default());
+    if registration.map_or_else(stored, Ok)? == Registration::Service {
         endpoints::inject(cx, name, &version.version, &mut card).await?;
     }
     card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();

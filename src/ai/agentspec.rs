@@ -5,7 +5,7 @@ use crate::bundle::archive::Files;
 use crate::bundle::{self, Bundle, BundleType, Manifest, layout, read};
 use crate::lifecycle::{ResourceType, Resources, parse_tags};
 use crate::record::{Record, Scope, Version};
-use crate::store::{File, Key};
+use crate::store::{ConfigFile, Key};
 use crate::{Context, Error, Response, Result, Route, search, work};
 use serde_json::{Map, Value, json};
 
@@ -84,9 +84,14 @@ impl ResourceType for AgentSpec {
     const DEFAULT_SCOPE: Scope = Scope::Private;
     const IS_LARGE: bool = true;
 
-    fn version_files(record: &Record, version: &Version, bundle: &Bundle) -> Result<Vec<File>> {
+    fn version_files(
+        record: &Record,
+        version: &Version,
+        bundle: &Bundle,
+    ) -> Result<Vec<ConfigFile>> {
         let group = layout::version_group(GROUP_PREFIX, &record.name, &version.version);
-        let config = |data_id: &str, content| File::json(Key::new(group.clone(), data_id), content);
+        let config =
+            |data_id: &str, content| ConfigFile::json(Key::new(group.clone(), data_id), content);
         let manifest =
             json!({"name": Self::MAIN_FILE, "content": bundle.main_text(Self::MAIN_FILE)?});
         let mut files = vec![
@@ -104,14 +109,14 @@ impl ResourceType for AgentSpec {
     }
 
     /// The Java client 3.2 reads this index and listens to it.
-    fn index_files(record: &Record, latest: Option<&Bundle>) -> Result<Vec<File>> {
+    fn index_files(record: &Record, latest: Option<&Bundle>) -> Result<Vec<ConfigFile>> {
         let (Some(version), Some(bundle)) = (record.resolve(None, None), latest) else {
             return Ok(Vec::new());
         };
         let mut files = vec![MANIFEST_RESOURCE.to_owned()];
         files.extend(bundle.resources(Self::MAIN_FILE).keys().map(|id| resource_data_id(id)));
         let index = json!({"version": version.version, "files": files});
-        Ok(vec![File::json(index_key(record), index.to_string())])
+        Ok(vec![ConfigFile::json(index_key(record), index.to_string())])
     }
 }
 

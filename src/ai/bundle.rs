@@ -43,7 +43,6 @@ pub trait BundleType: ResourceType<Content = Bundle> {
 
     fn check_name(name: &str) -> Result<()>;
 
-    /// Parses the text of the main file.
     fn manifest(text: &str, files: &Files) -> Result<Manifest>;
 
     /// The main file for a card, which may have its name and description as members only.
@@ -53,12 +52,11 @@ pub trait BundleType: ResourceType<Content = Bundle> {
     fn config_bytes(path: &str, bundle: &Bundle) -> usize;
 }
 
-/// The size limit of an upload request.
 pub fn body_limit<T: BundleType>() -> usize {
     T::upload_bytes_max().saturating_add(FORM_BYTES)
 }
 
-/// The admin and console routes of both types.
+/// The admin and console routes that skills and agent specs share.
 pub fn routes<T: BundleType>() -> Vec<Route> {
     let (name, card) = (T::NAME_FIELD, T::CARD_FIELD);
     let path = |suffix: &str| format!("{}{suffix}", T::PATH);
@@ -87,7 +85,7 @@ pub fn routes<T: BundleType>() -> Vec<Route> {
             .authenticated()
             .large()
             .parameters(format!("&{card}! &{name} &version &commitMsg").leak()),
-        Route::admin(Post, &path("/upload"), upload::single::<T>)
+        Route::admin(Post, &path("/upload"), upload::upload_one::<T>)
             .authenticated()
             .body_limit(body_limit::<T>())
             .parameters("%file! overwrite:b targetVersion commitMsg uploadAction"),

@@ -4,7 +4,7 @@
 //! There are two generations. A hit moves an entry to the young one; when that is full, or after a
 //! minute, the old one is dropped.
 
-use crate::work::{self, Locks};
+use crate::work::{self, KeyedLocks};
 use crate::{Result, metrics};
 use bytes::Bytes;
 use nacre_runtime::{executor, heap};
@@ -88,8 +88,8 @@ impl Cache {
 
 thread_local! {
     static CACHE: RefCell<Cache> = RefCell::default();
-    /// The entries that are being computed. Waiting requests share one even if it is not kept.
-    static FLIGHTS: Locks<Option<Rc<Entry>>> = Locks::default();
+    /// The entries being computed. Waiting requests share the result even if it is not cached.
+    static IN_FLIGHT: KeyedLocks<Option<Rc<Entry>>> = KeyedLocks::default();
 }
 
 fn generation_bytes() -> usize {
@@ -107,17 +107,20 @@ pub fn put(key: String, entry: Entry) -> Rc<Entry> {
 }
 
 /// Returns the entry of a key. Concurrent requests for a missing one compute it once.
-pub async fn get_or(key: String, make: impl Future<Output = Result<Entry>>) -> Result<Rc<Entry>> {
+pub async fn get_or_compute(
+    key: String,
+    compute: impl Future<Output = Result<Entry>>,
+) -> Result<Rc<Entry>> {
     if let Some(entry) = get(&key) {
         return Ok(entry);
     }
-    let flight = FLIGHTS.with(|flights| flights.get(&key));
+    let flight = IN_FLIGHT.with(|flights| flights.get(&key));
     let mut result = flight.lock().await;
     if let Some(entry) = result.as_ref() {
         return Ok(Rc::clone(entry));
     }
-    metrics::cache_missed();
-    let entry = put(key, make.await?);
+    metrics::count_cache_miss();
+    let entry = put(key, compute.await?);
     *result = Some(Rc::clone(&entry));
     Ok(entry)
 }

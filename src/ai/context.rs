@@ -3,7 +3,7 @@
 use crate::parameters::{self, Parameters};
 use crate::record::{Record, Scope};
 use crate::store::{Instance, Service, Store};
-use crate::worker::{self, Core, Session};
+use crate::worker::{self, CoreHandle, Session};
 use crate::{Action, Error, Result, metrics, work};
 use futures_util::future::LocalBoxFuture;
 use nacre_node::audit;
@@ -22,7 +22,7 @@ use std::rc::Rc;
 /// is stored can be read back when less memory is free.
 const TREE_SHARE: u64 = 8;
 
-/// Items of one page.
+/// Maximum items per page.
 const PAGE_SIZE_MAX: usize = 500;
 
 #[derive(Debug)]
@@ -68,7 +68,7 @@ pub fn namespace(id: &str) -> &str {
     Some(id.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC)
 }
 
-/// An authorized request on its core.
+/// An authorized request, still on the core that received it.
 pub struct AuthorizedRequest {
     pub session: Session,
     pub caller: Caller,
@@ -88,7 +88,7 @@ impl AuthorizedRequest {
         let namespace = namespace(parameters.get("namespaceId").map_or("", |id| id)).to_owned();
         let store = Store::begin(&session, &namespace, is_durable).await?;
         let has_policy_service = session.backend.authenticator.ext_authz().is_some();
-        let start = move |core: Core| -> LocalBoxFuture<'static, Result<T>> {
+        let start = move |core: CoreHandle| -> LocalBoxFuture<'static, Result<T>> {
             Box::pin(async move {
                 // A write keeps copies of its parameters while it waits for the log.
                 let _reservation = work::reserve(parameters.bytes() * work::COPIES)?;
@@ -154,7 +154,7 @@ impl Context {
     }
 
     pub fn flag(&self, name: &str) -> Result<Option<bool>> {
-        let Some(text) = self.shared.parameters.any(name) else { return Ok(None) };
+        let Some(text) = self.shared.parameters.get_any(name) else { return Ok(None) };
         match text.trim().to_ascii_lowercase().as_str() {
             "true" | "on" | "yes" | "1" => Ok(Some(true)),
             "false" | "off" | "no" | "0" => Ok(Some(false)),
@@ -163,7 +163,7 @@ impl Context {
     }
 
     pub fn integer(&self, name: &str) -> Result<Option<i64>> {
-        let Some(text) = self.shared.parameters.any(name) else { return Ok(None) };
+        let Some(text) = self.shared.parameters.get_any(name) else { return Ok(None) };
         let invalid = |_| Error::invalid(format!("parameter '{name}' must be an integer"));
         text.trim().parse().map(Some).map_err(invalid)
     }
@@ -173,7 +173,7 @@ impl Context {
         &self,
         name: &'static str,
     ) -> Result<Option<T>> {
-        let Some(text) = self.shared.parameters.any(name).cloned() else { return Ok(None) };
+        let Some(text) = self.shared.parameters.get_any(name).cloned() else { return Ok(None) };
         let is_large = text.len() > work::INLINE_BYTES_MAX;
         let parse = move || {
             let (bytes, bytes_max) =
@@ -215,7 +215,7 @@ impl Context {
         Ok(Page { number: positive("pageNo", 1)?, size })
     }
 
-    /// A file of a multipart body.
+    /// A file from a multipart body.
     pub fn file(&self, name: &str) -> Option<&Part> {
         self.shared.parameters.files.iter().find(|part| part.name == name)
     }
@@ -226,7 +226,7 @@ impl Context {
     }
 
     /// Checks the caller's permissions, without the policy service.
-    fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
+    fn check_permissions(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         match &self.shared.caller {
             Caller::User(user) => self.store().identities().decide(user, action, resource),
             Caller::Anonymous if action == Action::Write => Err(Denial::Forbidden),
@@ -235,7 +235,7 @@ impl Context {
     }
 
     async fn check(&self, action: Action, resource: &Resource<'_>) -> Result<()> {
-        self.decide(action, resource)?;
+        self.check_permissions(action, resource)?;
         let (&Resource::Item { namespace, group, kind, name }, true) =
             (resource, self.shared.has_policy_service)
         else {
@@ -244,7 +244,7 @@ impl Context {
         let parts = [namespace, group, name].map(str::to_owned);
         let consult = move |session: Rc<Session>| async move {
             let [namespace, group, name] = &parts;
-            session.consult(action, &Resource::Item { namespace, group, kind, name }).await
+            session.check_policy(action, &Resource::Item { namespace, group, kind, name }).await
         };
         Ok(self.store().core().call(consult).await??)
     }
@@ -255,8 +255,8 @@ impl Context {
         self.check(action, &for_ai(&self.namespace, name)).await
     }
 
-    /// Rejects a caller who can write nothing in the namespace. For a request that names its
-    /// resource only inside a document, before that is parsed.
+    /// Rejects a caller with no write permission in the namespace. Call it before parsing a
+    /// document that is the only source of the resource name.
     pub fn authorize_any_write(&self) -> Result<()> {
         let may_write = |user| {
             self.store().identities().granted(user).may_act_in(Action::Write, &self.namespace)
@@ -293,7 +293,7 @@ impl Context {
     /// A hint for the console. It ignores the policy service.
     pub fn is_writable(&self, record: &Record) -> bool {
         let resource = for_ai(&record.namespace, &record.name);
-        self.is_visible(record) && self.decide(Action::Write, &resource).is_ok()
+        self.is_visible(record) && self.check_permissions(Action::Write, &resource).is_ok()
     }
 
     /// Replaces the ephemeral instances that this gRPC connection has in a service.

@@ -7,45 +7,45 @@ use serde_json::Value;
 
 /// The expected type of a member. Null counts as absent.
 #[derive(Debug, Clone, Copy)]
-pub enum Shape {
-    Text,
-    Flag,
-    Object(&'static [(&'static str, Shape)]),
-    List(&'static Shape),
+pub enum JsonType {
+    Str,
+    Bool,
+    Object(&'static [(&'static str, JsonType)]),
+    List(&'static JsonType),
     /// An object with arbitrary keys.
-    Map(&'static Shape),
+    Map(&'static JsonType),
 }
 
-impl Shape {
+impl JsonType {
     pub const OBJECT: Self = Self::Object(&[]);
     pub const OBJECTS: Self = Self::List(&Self::OBJECT);
-    pub const TEXTS: Self = Self::List(&Self::Text);
+    pub const STRINGS: Self = Self::List(&Self::Str);
 
-    /// Checks `value`, and removes the null members of the objects that the shape describes.
+    /// Checks `value`, and removes the null members of the objects that this type describes.
     pub fn conform(self, path: &str, value: &mut Value) -> Result<()> {
         match (self, value) {
-            (Self::Text, Value::String(_)) | (Self::Flag, Value::Bool(_)) => Ok(()),
+            (Self::Str, Value::String(_)) | (Self::Bool, Value::Bool(_)) => Ok(()),
             // The members of an undescribed object, such as a JSON schema, may need their nulls.
             (Self::Object([]), Value::Object(_)) => Ok(()),
             (Self::Object(members), Value::Object(object)) => {
                 object.retain(|_, member| !member.is_null());
-                members.iter().try_for_each(|(name, shape)| match object.get_mut(*name) {
-                    Some(member) => shape.conform(&format!("{path}.{name}"), member),
+                members.iter().try_for_each(|(name, expected_type)| match object.get_mut(*name) {
+                    Some(member) => expected_type.conform(&format!("{path}.{name}"), member),
                     None => Ok(()),
                 })
             }
-            (Self::List(shape), Value::Array(items)) => {
+            (Self::List(expected_type), Value::Array(items)) => {
                 let path = format!("{path}[]");
-                items.iter_mut().try_for_each(|item| shape.conform(&path, item))
+                items.iter_mut().try_for_each(|item| expected_type.conform(&path, item))
             }
-            (Self::Map(shape), Value::Object(object)) => {
+            (Self::Map(expected_type), Value::Object(object)) => {
                 let path = format!("{path}.*");
-                object.values_mut().try_for_each(|item| shape.conform(&path, item))
+                object.values_mut().try_for_each(|item| expected_type.conform(&path, item))
             }
-            (shape, _) => {
-                let expected = match shape {
-                    Self::Text => "a string",
-                    Self::Flag => "a boolean",
+            (expected_type, _) => {
+                let expected = match expected_type {
+                    Self::Str => "a string",
+                    Self::Bool => "a boolean",
                     Self::Object(_) | Self::Map(_) => "an object",
                     Self::List(_) => "an array",
                 };
@@ -103,13 +103,12 @@ pub fn fill(object: &mut Value, name: &str, value: Value) {
     }
 }
 
-/// The items of a member that is an array.
 pub fn items_mut<'a>(object: &'a mut Value, name: &str) -> &'a mut [Value] {
     object.get_mut(name).and_then(Value::as_array_mut).map_or(&mut [], Vec::as_mut_slice)
 }
 
 /// Truncates a text to `chars_max` characters, ending with an ellipsis if it was longer.
-pub fn shortened(text: &str, chars_max: usize) -> String {
+pub fn truncate(text: &str, chars_max: usize) -> String {
     match text.chars().nth(chars_max) {
         Some(_) => text.chars().take(chars_max - 1).chain(['…']).collect(),
         None => text.to_owned(),

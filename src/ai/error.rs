@@ -89,8 +89,8 @@ impl Error {
 }
 
 impl From<CallError> for Error {
-    fn from(rejection: CallError) -> Self {
-        Self::new(rejection.reason, rejection.code, rejection.text)
+    fn from(error: CallError) -> Self {
+        Self::new(error.reason, error.code, error.text)
     }
 }
 

@@ -30,7 +30,6 @@ const INLINE_BYTES_MAX: usize = 8 << 10;
 
 static RPCS: LazyLock<Vec<Rpc>> = LazyLock::new(crate::rpcs);
 
-/// Serves the AI requests that arrive on this core.
 pub fn serve_grpc(calls: &PayloadCalls, backend: Backend) {
     let load = Rc::default();
     calls.set_handler(Box::new(move |call| start(&backend, &load, call)));
@@ -41,20 +40,20 @@ struct Permit(Rc<Cell<(usize, usize)>>, usize);
 
 impl Permit {
     fn acquire(load: &Rc<Cell<(usize, usize)>>, bytes: usize) -> Option<Self> {
-        let (requests, held) = load.get();
-        if requests >= REQUESTS_MAX || requests > 0 && held + bytes > REQUEST_BYTES_MAX {
+        let (requests, bytes_in_use) = load.get();
+        if requests >= REQUESTS_MAX || requests > 0 && bytes_in_use + bytes > REQUEST_BYTES_MAX {
             metrics::limit_reached("grpc_requests");
             return None;
         }
-        load.set((requests + 1, held + bytes));
+        load.set((requests + 1, bytes_in_use + bytes));
         Some(Self(Rc::clone(load), bytes))
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let (requests, held) = self.0.get();
-        self.0.set((requests - 1, held - self.1));
+        let (requests, bytes_in_use) = self.0.get();
+        self.0.set((requests - 1, bytes_in_use - self.1));
     }
 }
 
@@ -71,11 +70,11 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     let PayloadCall { payload, response_kind, peer, connection, stream } = call;
     let Some(rpc) = RPCS.iter().find(|rpc| rpc.request == payload.kind) else {
         let error = Error::unsupported(crate::general::RAD_UNSUPPORTED);
-        return connection.respond(stream, failure(response_kind, &error));
+        return connection.respond(stream, error_body(response_kind, &error));
     };
     let Some(permit) = Permit::acquire(load, payload.body.len()) else {
         let error = Error::busy("too many AI registry requests are in progress; retry later");
-        return connection.respond(stream, failure(rpc.response, &error));
+        return connection.respond(stream, error_body(rpc.response, &error));
     };
     let mut credentials = Credentials::default();
     payload.headers().for_each(|(name, value)| credentials.add(name, value));
@@ -92,7 +91,7 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     executor::spawn(async move {
         let body = match handle(backend, request).await {
             Ok(json) => Body::new(rpc.response, json),
-            Err(error) => failure(rpc.response, &error),
+            Err(error) => error_body(rpc.response, &error),
         };
         connection.respond(stream, body);
         drop(permit);
@@ -126,11 +125,11 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
         denial = authenticator.check_permission(&claims.user, rpc.action, &resource).err();
     }
     if denial.is_none() {
-        denial = session.consult(rpc.action, &resource).await.err();
+        denial = session.check_policy(rpc.action, &resource).await.err();
     }
     let audited = (audit::is_enabled() && rpc.action == Action::Write).then(|| {
-        let (peer, what) = (peer.to_string(), rpc.request.to_owned());
-        let source = Source { api: "grpc", route: what, from: peer.clone(), peer, client_ip };
+        let (peer, route_name) = (peer.to_string(), rpc.request.to_owned());
+        let source = Source { api: "grpc", route: route_name, from: peer.clone(), peer, client_ip };
         let audited = AuditRequest::new(source, rpc.is_durable);
         let user = match denial {
             Some(denial) if user.is_empty() => authenticator.denied_user(&credentials, denial),
@@ -161,7 +160,7 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
     result
 }
 
-fn failure(kind: &'static str, error: &Error) -> Body {
+fn error_body(kind: &'static str, error: &Error) -> Body {
     failure_as(kind, error.status().into(), &error.message)
 }
 

@@ -16,7 +16,7 @@ pub use routes::{parse_tags, routes, summary};
 
 use crate::cache::{self, Entry};
 use crate::record::{LATEST, Record, Scope, Version};
-use crate::store::{File, FixedService, Key, Service, Store};
+use crate::store::{ConfigFile, FixedService, Key, Service, Store};
 use crate::{Action, Context, Error, Result, metrics, work};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::config::layout::resource_key;
@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-/// Characters of a resource name.
+/// Maximum length of a resource name.
 const NAME_CHARS_MAX: usize = 256;
 
 /// Memory of a parsed record and its copies, as a multiple of its JSON.
@@ -37,7 +37,7 @@ const RECORD_EXPANSION: usize = 16;
 /// Records that a list parses before it lets other tasks run.
 const RECORDS_PER_STEP: usize = 32;
 
-/// What the lifecycle needs to know about a type of resource.
+/// The type-specific parts of the resource lifecycle.
 pub trait ResourceType: 'static {
     /// The content of a version. Its JSON must be deterministic: the digest identifies a repeated
     /// request.
@@ -59,7 +59,7 @@ pub trait ResourceType: 'static {
         record: &Record,
         version: &Version,
         content: &Self::Content,
-    ) -> Result<Vec<File>>;
+    ) -> Result<Vec<ConfigFile>>;
 
     /// The fixed address of a published version, in the record's namespace.
     fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedService> {
@@ -83,7 +83,7 @@ pub trait ResourceType: 'static {
     }
 
     /// The configs that refer to the versions. They are written last.
-    fn index_files(_record: &Record, _latest: Option<&Self::Content>) -> Result<Vec<File>> {
+    fn index_files(_record: &Record, _latest: Option<&Self::Content>) -> Result<Vec<ConfigFile>> {
         Ok(Vec::new())
     }
 
@@ -97,7 +97,7 @@ pub trait ResourceType: 'static {
         Ok(Vec::new())
     }
 
-    /// A resource as Nacos' layout describes it. `known` is its record, if it has one.
+    /// A resource as Nacos' layout describes it. `existing` is its record, if it has one.
     fn foreign_record(
         _store: &Store,
         _namespace: &str,
@@ -236,7 +236,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         };
         let sources: Vec<_> = keys.iter().map(|key| (key, store.md5(namespace, key))).collect();
         let key = format!("{purpose:?} {namespace} {sources:?}");
-        let make = async {
+        let compute_entry = async {
             let content = self.content(record, version).await?;
             let bytes = version.content.as_ref().map(|blob| blob.bytes);
             let derive = move || {
@@ -245,7 +245,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
             };
             work::compute(bytes.is_none_or(|it| it > work::INLINE_BYTES_MAX), derive).await?
         };
-        cache::get_or(key, Box::pin(make)).await
+        cache::get_or_compute(key, Box::pin(compute_entry)).await
     }
 
     /// The current state of a resource; a record without versions if it does not exist.
@@ -286,8 +286,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         if record.pending.is_some() {
             return Ok(record);
         }
-        let known = Some(&record).filter(|record| !record.is_new());
-        let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, known);
+        let existing = Some(&record).filter(|record| !record.is_new());
+        let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, existing);
         let foreign = foreign.map(|it| it.filter(|foreign| !self.is_outdated(foreign, &record)));
         if record.is_new() {
             return Ok(match foreign? {
@@ -356,7 +356,7 @@ fn blob_key<T: ResourceType>(name: &str, id: &str, part: usize) -> Key {
 /// Reports a damaged record or blob.
 fn unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
     let Key { group, data_id } = key;
-    metrics::unreadable();
+    metrics::count_unreadable();
     tracing::warn!(target: "nacre::ai", namespace, %group, %data_id, reason, "unreadable config");
     Error::internal(format!(
         "config {data_id} in group {group} is unreadable ({reason}); restore it from a backup"

@@ -13,7 +13,7 @@ use crate::cache::Entry;
 use crate::document::{self, date};
 use crate::lifecycle::{ResourceType, Resources, Transition};
 use crate::record::{Record, Version};
-use crate::store::{File, FixedService, Key, Service, Store};
+use crate::store::{ConfigFile, FixedService, Key, Service, Store};
 use crate::{Context, Document, Error, Result, Route, work};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
@@ -39,7 +39,11 @@ impl ResourceType for Mcp {
     const PATH: &'static str = "/mcp";
     const NAME_FIELD: &'static str = "mcpName";
 
-    fn version_files(record: &Record, version: &Version, content: &Content) -> Result<Vec<File>> {
+    fn version_files(
+        record: &Record,
+        version: &Version,
+        content: &Content,
+    ) -> Result<Vec<ConfigFile>> {
         Ok(layout::version_files(record, version, content))
     }
 
@@ -64,7 +68,7 @@ impl ResourceType for Mcp {
         vec![layout::versions_key(id(record))]
     }
 
-    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<File>> {
+    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
         let latest = record.latest().zip(latest);
         Ok(Vec::from_iter(latest.map(|(it, content)| layout::versions_file(record, it, content))))
     }
@@ -81,9 +85,9 @@ impl ResourceType for Mcp {
         store: &Store,
         namespace: &str,
         name: &str,
-        known: Option<&Record>,
+        existing: Option<&Record>,
     ) -> Result<Option<Record>> {
-        layout::read_record(store, namespace, name, known.map(id))
+        layout::read_record(store, namespace, name, existing.map(id))
     }
 
     fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {

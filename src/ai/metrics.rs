@@ -1,6 +1,6 @@
 //! The registry's counters.
 
-use nacre_node::telemetry::tally::{MetricSource, SharedCounter};
+use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use std::sync::{Arc, LazyLock};
 
 /// The values of the label `limit`.
@@ -62,25 +62,24 @@ impl MetricSource for Metrics {
     }
 }
 
-/// The counters, for the exposition.
 pub fn metric_source() -> Arc<dyn MetricSource> {
     METRICS.clone()
 }
 
 pub(crate) fn limit_reached(limit: &'static str) {
-    let index = LIMITS.iter().position(|known| *known == limit);
+    let index = LIMITS.iter().position(|name| *name == limit);
     debug_assert!(index.is_some(), "{limit} is missing in LIMITS");
     index.inspect(|index| METRICS.limits[*index].inc());
 }
 
-pub(crate) fn cache_missed() {
+pub(crate) fn count_cache_miss() {
     METRICS.cache_misses.inc();
 }
 
-pub(crate) fn scanned() {
+pub(crate) fn count_scan() {
     METRICS.scans.inc();
 }
 
-pub(crate) fn unreadable() {
+pub(crate) fn count_unreadable() {
     METRICS.unreadable.inc();
 }

@@ -24,7 +24,8 @@ impl Parameters {
     pub fn from_json(body: &[u8]) -> Result<Self> {
         let _reservation = work::reserve(2 * body.len())?;
         let mut parser = serde_json::Deserializer::from_slice(body);
-        let members = parser.deserialize_map(Members).and_then(|it| parser.end().map(|()| it));
+        let members =
+            parser.deserialize_map(MembersVisitor).and_then(|it| parser.end().map(|()| it));
         members.map_err(|error| {
             Error::invalid(format!("the request is not a valid JSON object: {}", reason(&error)))
         })
@@ -37,7 +38,7 @@ impl Parameters {
     }
 
     /// A parameter that need not be a string.
-    pub fn any(&self, name: &str) -> Option<&Arc<str>> {
+    pub fn get_any(&self, name: &str) -> Option<&Arc<str>> {
         let structured = self.structured.iter().find(|(key, _)| key == name);
         structured.map(|(_, value)| value).or_else(|| self.get(name))
     }
@@ -52,9 +53,9 @@ pub fn reason(error: &serde_json::Error) -> String {
     error.to_string().chars().take(256).collect()
 }
 
-struct Members;
+struct MembersVisitor;
 
-impl<'de> Visitor<'de> for Members {
+impl<'de> Visitor<'de> for MembersVisitor {
     type Value = Parameters;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

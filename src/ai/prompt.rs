@@ -8,7 +8,7 @@ use crate::bundle::layout;
 use crate::bundle::read::md5;
 use crate::lifecycle::{self, ResourceType};
 use crate::record::{Record, Version};
-use crate::store::{File, Key};
+use crate::store::{ConfigFile, Key};
 use crate::{Result, Route, Rpc};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -18,7 +18,6 @@ const KEY: &str = "promptKey";
 #[derive(Debug)]
 pub struct Prompt;
 
-/// The stored content of a version.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Content {
     template: String,
@@ -105,19 +104,23 @@ impl ResourceType for Prompt {
     const PATH: &'static str = "/prompt";
     const NAME_FIELD: &'static str = KEY;
 
-    fn version_files(record: &Record, version: &Version, content: &Content) -> Result<Vec<File>> {
+    fn version_files(
+        record: &Record,
+        version: &Version,
+        content: &Content,
+    ) -> Result<Vec<ConfigFile>> {
         let group = layout::version_group("prompt__", &record.name, &version.version);
         let json = content.to_json(record, version).to_string();
-        Ok(vec![File::json(Key::new(group, "content.json"), json)])
+        Ok(vec![ConfigFile::json(Key::new(group, "content.json"), json)])
     }
 
     fn index_keys(record: &Record) -> Vec<Key> {
         vec![mirror_key(record)]
     }
 
-    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<File>> {
+    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
         let mirror = |(version, content): (&Version, &Content)| {
-            File::json(mirror_key(record), content.to_json(record, version).to_string())
+            ConfigFile::json(mirror_key(record), content.to_json(record, version).to_string())
         };
         Ok(record.resolve(None, None).zip(latest).map(mirror).into_iter().collect())
     }

@@ -16,7 +16,7 @@ pub const LATEST: &str = "latest";
 const VERSIONS_MAX: usize = 1_000;
 const LABELS_MAX: usize = 64;
 
-/// Characters of a version or a label.
+/// Maximum length of a version or a label.
 const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,7 +122,7 @@ pub struct Version {
     pub update_time: u64,
     /// When it first went online; 0 before that.
     pub publish_time: u64,
-    /// Data of the resource type.
+    /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub extra: Map<String, Value>,
     /// `None`: the content exists only in Nacos' layout.
@@ -133,7 +133,7 @@ pub struct Version {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RetiredVersion {
     pub version: Version,
-    /// [`Record::extra`] at the time, from which the names of its configs follow.
+    /// [`Record::extra`] at the time, from which the names of its configs are derived.
     pub extra: Map<String, Value>,
 }
 
@@ -204,7 +204,7 @@ pub struct Record {
     pub labels: BTreeMap<String, String>,
     /// Oldest first. A record without versions is the tombstone of a deleted resource.
     pub versions: Vec<Version>,
-    /// Data of the resource type.
+    /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub extra: Map<String, Value>,
     pub create_time: u64,
@@ -229,8 +229,8 @@ impl Record {
             Ok(record) => Some(record.schema_version),
             Err(_) => serde_json::from_str::<Header>(json).ok().map(|it| it.schema_version),
         };
-        match schema_version.filter(|found| *found != SCHEMA_VERSION) {
-            Some(found) => Err(format!("schema version {found}, expected {SCHEMA_VERSION}")),
+        match schema_version.filter(|actual| *actual != SCHEMA_VERSION) {
+            Some(actual) => Err(format!("schema version {actual}, expected {SCHEMA_VERSION}")),
             None => parsed.map_err(|error| error.to_string()),
         }
     }
@@ -261,8 +261,8 @@ impl Record {
 
     fn existing(&self, version: &str) -> Result<&Version> {
         self.version(version).ok_or_else(|| {
-            let shown: String = version.chars().take(NAME_CHARS_MAX).collect();
-            Error::not_found(format!("version {shown} of {} not found", self.name))
+            let truncated: String = version.chars().take(NAME_CHARS_MAX).collect();
+            Error::not_found(format!("version {truncated} of {} not found", self.name))
         })
     }
 
@@ -279,7 +279,7 @@ impl Record {
     }
 
     /// The version that is not published yet. There is at most one.
-    fn working(&self) -> Option<&Version> {
+    fn unpublished(&self) -> Option<&Version> {
         self.versions.iter().find(|it| !it.status.is_published())
     }
 
@@ -290,8 +290,8 @@ impl Record {
     /// The version for a client: by version, else by label, else the latest.
     pub fn resolve(&self, version: Option<&str>, label: Option<&str>) -> Option<&Version> {
         let labelled = || self.labels.get(label.unwrap_or(LATEST)).map(String::as_str);
-        let found = self.version(version.or_else(labelled)?)?;
-        (self.enabled && found.status == Status::Online).then_some(found)
+        let resolved = self.version(version.or_else(labelled)?)?;
+        (self.enabled && resolved.status == Status::Online).then_some(resolved)
     }
 
     /// The patch release after the greatest semantic version.
@@ -318,7 +318,7 @@ impl Record {
     }
 
     pub fn add_draft(&mut self, version: &str) -> Result<&mut Version> {
-        if let Some(working) = self.working() {
+        if let Some(working) = self.unpublished() {
             return Err(Error::conflict(format!(
                 "{} already has the unpublished version {}; update, submit or delete it first",
                 self.name, working.version
@@ -399,13 +399,13 @@ impl Record {
     /// Changes the state of a version, by default of the unpublished one, and returns it.
     /// Repeating a transition succeeds, so a client can retry after a timeout.
     pub fn apply(&mut self, transition: Transition, version: Option<&str>) -> Result<String> {
-        let found = match version {
+        let entry = match version {
             Some(version) => self.existing(version)?,
             None => self
-                .working()
+                .unpublished()
                 .ok_or_else(|| Error::not_found(format!("{} has no draft", self.name)))?,
         };
-        let (version, status) = (found.version.clone(), found.status);
+        let (version, status) = (entry.version.clone(), entry.status);
         let (sources, target) = transition.states();
         if status != target && !sources.contains(&status) {
             return Err(Error::invalid(format!(
@@ -414,8 +414,8 @@ impl Record {
                 status.as_str()
             )));
         }
-        if let Some(found) = self.version_mut(&version) {
-            found.status = target;
+        if let Some(entry) = self.version_mut(&version) {
+            entry.status = target;
         }
         if target == Status::Online && (status != target || transition == Transition::Online) {
             self.labels.insert(LATEST.to_owned(), version.clone());
@@ -425,11 +425,11 @@ impl Record {
     }
 }
 
-fn check_name(what: &str, name: &str) -> Result<()> {
+fn check_name(field: &str, name: &str) -> Result<()> {
     let is_valid = !name.trim().is_empty()
         && name.chars().count() <= NAME_CHARS_MAX
         && !name.chars().any(char::is_control);
-    let message = || format!("a {what} must have 1 to {NAME_CHARS_MAX} printable characters");
+    let message = || format!("a {field} must have 1 to {NAME_CHARS_MAX} printable characters");
     is_valid.then_some(()).ok_or_else(|| Error::invalid(message()))
 }
 

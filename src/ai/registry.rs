@@ -80,15 +80,14 @@ async fn entry(
     if api == Api::Official {
         schema::restrict(&mut entry["server"]);
     }
-    work::flatten(&entry).map(Some)
+    work::to_raw_json(&entry).map(Some)
 }
 
-/// The served records whose name satisfies `is_wanted`.
-async fn records(cx: &Context, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Record>> {
+async fn records(cx: &Context, name_filter: impl Fn(&str) -> bool) -> Result<Vec<Record>> {
     let mut records = Vec::new();
     for namespace in namespaces(cx) {
         let listed = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).list().await?;
-        records.extend(listed.into_iter().filter(|it| is_served(it) && is_wanted(&it.name)));
+        records.extend(listed.into_iter().filter(|it| is_served(it) && name_filter(&it.name)));
     }
     Ok(records)
 }
@@ -115,33 +114,33 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
         return Err(Error::invalid("`limit` must be at least 1"));
     }
     let since_ms = updated_since_ms(cx)?;
-    let wanted = cx.param("version").or(since_ms.is_none().then_some("latest"));
+    let requested = cx.param("version").or(since_ms.is_none().then_some("latest"));
     let matches = |(record, version): &(&Record, &Version)| {
-        let has_version = match wanted {
+        let has_version = match requested {
             Some("latest") => mcp::is_latest(record, version),
-            wanted => wanted.is_none_or(|wanted| wanted == version.version),
+            requested => requested.is_none_or(|requested| requested == version.version),
         };
         let updated_ms = server_json::updated_ms(record, version) as i64;
         has_version && since_ms.is_none_or(|since_ms| updated_ms >= since_ms)
     };
     let search = cx.param("search").unwrap_or_default().to_lowercase();
     let has_text = |name: &str| name.to_lowercase().contains(&search);
-    let is_found =
+    let name_matches =
         |name: &str| has_text(name) || api == Api::Official && has_text(&schema::qualified(name));
-    let (mut records, mut names) = (records(cx, is_found).await?, HashSet::new());
+    let (mut records, mut names) = (records(cx, name_matches).await?, HashSet::new());
     // The other routes address a server by its name alone, and find the first.
     records.retain(|record| api == Api::Nacos || names.insert(schema::qualified(&record.name)));
     let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
-    let found: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
-    let (mut servers, mut offset) = (Vec::new(), position(cx.param("cursor"), &found)?);
+    let matched: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
+    let (mut servers, mut offset) = (Vec::new(), position(cx.param("cursor"), &matched)?);
     while servers.len() < limit.min(LIMIT_MAX) as usize
-        && let Some((record, version)) = found.get(offset)
+        && let Some((record, version)) = matched.get(offset)
     {
         servers.extend(entry(cx, api, record, version).await?);
         offset += 1;
     }
     let mut metadata = json!({"count": servers.len()});
-    if let Some((record, version)) = found.get(offset) {
+    if let Some((record, version)) = matched.get(offset) {
         let key = json!([record.namespace, record.name, version.version]);
         metadata["nextCursor"] = hex::encode(key.to_string()).into();
     }
@@ -150,7 +149,7 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
 
 /// The index at which a cursor continues. It names the next entry, so that changes before that
 /// entry skip nothing. A number is an offset, as in Nacos.
-fn position(cursor: Option<&str>, found: &[(&Record, &Version)]) -> Result<usize> {
+fn position(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result<usize> {
     let cursor = cursor.unwrap_or("0");
     if let Ok(offset) = cursor.parse() {
         return Ok(offset);
@@ -160,8 +159,8 @@ fn position(cursor: Option<&str>, found: &[(&Record, &Version)]) -> Result<usize
         key.ok_or_else(|| Error::invalid("`cursor` must be the `nextCursor` of a response"))?;
     let key = (namespace != "public", &namespace, &name);
     let order = |it: &Record| (it.namespace != "public", &it.namespace, &it.name).cmp(&key);
-    let first = found.partition_point(|(record, _)| order(record).is_lt());
-    let mut versions = found[first..].iter().take_while(|(record, _)| order(record).is_eq());
+    let first = entries.partition_point(|(record, _)| order(record).is_lt());
+    let mut versions = entries[first..].iter().take_while(|(record, _)| order(record).is_eq());
     Ok(first + versions.position(|(_, it)| it.version == version).unwrap_or(0))
 }
 
@@ -189,8 +188,8 @@ async fn find(cx: &Context) -> Result<Record> {
     if !name.starts_with(schema::LOCAL_PREFIX) {
         return Err(not_found());
     }
-    let found = records(cx, |own| schema::qualified(own) == name).await?;
-    found.into_iter().next().ok_or_else(not_found)
+    let candidates = records(cx, |stored| schema::qualified(stored) == name).await?;
+    candidates.into_iter().next().ok_or_else(not_found)
 }
 
 async fn versions(cx: &Context, api: Api) -> Result<Response> {
@@ -204,7 +203,7 @@ async fn versions(cx: &Context, api: Api) -> Result<Response> {
 
 async fn version(cx: &Context, api: Api) -> Result<Response> {
     let record = find(cx).await?;
-    let wanted = cx.param("version").filter(|version| *version != "latest");
-    let version = record.resolve(wanted, None).ok_or_else(not_found)?;
+    let requested = cx.param("version").filter(|version| *version != "latest");
+    let version = record.resolve(requested, None).ok_or_else(not_found)?;
     entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(not_found)
 }

@@ -22,30 +22,30 @@ pub const ENVELOPE: &[u8] = br#"{"code":0,"message":"success","data":"#;
 #[derive(Debug)]
 pub struct Document {
     cached: Bytes,
-    own: Vec<u8>,
+    uncached: Vec<u8>,
 }
 
 impl Document {
-    /// Joins two objects that have no member in common. `own` is not empty.
-    pub fn new(cached: &Bytes, own: &Value) -> Result<Self> {
-        let mut own = work::encode(b"", own, b"")?;
+    /// Joins two objects that have no member in common. `uncached` is not empty.
+    pub fn new(cached: &Bytes, uncached: &Value) -> Result<Self> {
+        let mut uncached = work::encode(b"", uncached, b"")?;
         if cached.len() <= "{}".len() {
-            return Ok(Self { cached: Bytes::new(), own });
+            return Ok(Self { cached: Bytes::new(), uncached });
         }
-        own[0] = b',';
-        Ok(Self { cached: cached.slice(..cached.len() - 1), own })
+        uncached[0] = b',';
+        Ok(Self { cached: cached.slice(..cached.len() - 1), uncached })
     }
 
     /// A successful gRPC response with the document as `member`.
     pub fn into_message(mut self, member: &str) -> Json {
-        self.own.extend_from_slice(br#","resultCode":200,"errorCode":0,"success":true}"#);
+        self.uncached.extend_from_slice(br#","resultCode":200,"errorCode":0,"success":true}"#);
         let before = InlineBytes::concat(&["{\"", member, "\":"]);
-        Json::Shared { before, shared: self.cached, after: self.own.into() }
+        Json::Shared { before, shared: self.cached, after: self.uncached.into() }
     }
 
     pub fn into_response(self) -> Result<Response> {
-        let _reservation = work::reserve(self.cached.len() + self.own.len())?;
-        Ok(Response::bytes(JSON, [ENVELOPE, &self.cached[..], &self.own[..], b"}"].concat()))
+        let _reservation = work::reserve(self.cached.len() + self.uncached.len())?;
+        Ok(Response::bytes(JSON, [ENVELOPE, &self.cached[..], &self.uncached[..], b"}"].concat()))
     }
 }
 
@@ -125,7 +125,7 @@ impl Response {
             let _reservation = work::reserve(body.len() * work::COPIES)?;
             Ok(Entry::from_bytes(gzip::compress(&body)))
         };
-        let entry = cache::get_or(key, async { work::job(compress).await? }).await?;
+        let entry = cache::get_or_compute(key, async { work::job(compress).await? }).await?;
         self.body = entry.encoded.clone();
         let response = self.header("content-length", &entry.encoded.len().to_string());
         Ok(response.header("content-encoding", "gzip").header("vary", "accept-encoding"))

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use std::pin::Pin;
 use std::sync::Arc;
 
-type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
-type Handler<T> = Box<dyn for<'a> Fn(&'a Context) -> Pending<'a, T> + Send + Sync>;
+type HandlerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
+type Handler<T> = Box<dyn for<'a> Fn(&'a Context) -> HandlerFuture<'a, T> + Send + Sync>;
 
 /// An `async fn(&Context) -> Result<T>`.
 pub trait HandlerFn<T>: AsyncFn(&Context) -> Result<T> + Copy + Send + Sync + 'static {}
@@ -147,7 +147,7 @@ impl Route {
             let request = request?;
             let accepted = extension::decodable_encodings(&request.parameters.headers);
             let accepted = accepted.map(str::to_owned);
-            let handler = move |cx: Context| -> Pending<'static, Response> {
+            let handler = move |cx: Context| -> HandlerFuture<'static, Response> {
                 Box::pin(async move { (self.handler)(&cx).await?.compressed(accepted).await })
             };
             request.handle(handler).await
@@ -241,7 +241,7 @@ pub fn rows(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
     (rows, registry_rows)
 }
 
-/// A request type of Nacos' gRPC.
+/// A Nacos gRPC request type.
 pub struct Rpc {
     pub request: &'static str,
     pub response: &'static str,

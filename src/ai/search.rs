@@ -52,7 +52,7 @@ pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
     records.retain(|record| {
         let has_name = if is_exact { record.name == name } else { contains(&record.name, name) };
         has_name
-            && tags.iter().all(|tag| record.biz_tags.iter().any(|own| contains(own, tag)))
+            && tags.iter().all(|tag| record.biz_tags.iter().any(|biz_tag| contains(biz_tag, tag)))
             && scope.is_none_or(|scope| scope.eq_ignore_ascii_case(record.scope.as_str()))
             && owner.is_none_or(|owner| owner == record.owner)
     });
@@ -78,7 +78,7 @@ pub async fn online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<V
         let text = format!("{} {} {}", record.name, description(record), record.biz_tags.join(" "));
         let text = text.to_lowercase();
         record.resolve(None, None).is_some()
-            && tags.iter().all(|tag| record.biz_tags.iter().any(|own| own == tag))
+            && tags.iter().all(|tag| record.biz_tags.iter().any(|biz_tag| biz_tag == tag))
             && query.split_whitespace().all(|word| text.contains(word))
     });
     Ok(records)
@@ -148,16 +148,16 @@ async fn resources(cx: &Context) -> Result<Response> {
     }
     kinds.sort_unstable();
     kinds.dedup();
-    let mut found = Vec::new();
+    let mut results = Vec::new();
     for kind in kinds {
         let records = search_kind(cx, kind).await?.into_iter();
         let records = records.filter(|record| (kind, record.name.as_str()) > after);
-        found.extend(records.map(|record| (kind, record)));
+        results.extend(records.map(|record| (kind, record)));
     }
-    let has_more = found.len() > limit as usize;
-    found.truncate(limit as usize);
-    let last = found.last().filter(|_| has_more);
+    let has_more = results.len() > limit as usize;
+    results.truncate(limit as usize);
+    let last = results.last().filter(|_| has_more);
     let cursor = last.map(|(kind, record)| format!("{kind}/{}", record.name));
-    let items: Vec<_> = found.iter().map(|(kind, record)| item(kind, record)).collect();
+    let items: Vec<_> = results.iter().map(|(kind, record)| item(kind, record)).collect();
     Ok(Response::data(json!({"items": items, "nextCursor": cursor})))
 }

@@ -5,11 +5,11 @@ mod well_known;
 
 use crate::Verb::{Get, Post};
 use crate::bundle::archive::Files;
-use crate::bundle::content::Summary;
+use crate::bundle::content::VersionSummary;
 use crate::bundle::{self, Bundle, BundleType, Manifest, layout, read};
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Scope, Version};
-use crate::store::{File, Key};
+use crate::store::{ConfigFile, Key};
 use crate::{Context, Error, Response, Result, Route, search};
 use front_matter::FrontMatterError;
 use nacre_api::http_api::extension;
@@ -72,27 +72,34 @@ impl ResourceType for Skill {
     const IS_LARGE: bool = true;
 
     /// One config per file. An empty file has none.
-    fn version_files(record: &Record, version: &Version, bundle: &Bundle) -> Result<Vec<File>> {
+    fn version_files(
+        record: &Record,
+        version: &Version,
+        bundle: &Bundle,
+    ) -> Result<Vec<ConfigFile>> {
         let group = layout::version_group(GROUP_PREFIX, &record.name, &version.version);
         let files = bundle.files.iter().filter(|(_, file)| !file.content.is_empty());
         let key = |path: &str| Key::new(group.clone(), layout::data_id(path));
-        Ok(files.map(|(path, file)| File::text(key(path), file.content.clone())).collect())
+        Ok(files.map(|(path, file)| ConfigFile::text(key(path), file.content.clone())).collect())
     }
 
     fn index_keys(record: &Record) -> Vec<Key> {
         vec![index_key(record)]
     }
 
-    fn index_files(record: &Record, _: Option<&Bundle>) -> Result<Vec<File>> {
+    fn index_files(record: &Record, _: Option<&Bundle>) -> Result<Vec<ConfigFile>> {
         let mut versions = Map::new();
         for version in record.online() {
-            versions.insert(version.version.clone(), Summary::from_version(version)?.files.into());
+            versions.insert(
+                version.version.clone(),
+                VersionSummary::from_version(version)?.files.into(),
+            );
         }
         if versions.is_empty() || !record.enabled {
             return Ok(Vec::new());
         }
         let index = json!({"labels": record.labels, "versions": versions});
-        Ok(vec![File::json(index_key(record), index.to_string())])
+        Ok(vec![ConfigFile::json(index_key(record), index.to_string())])
     }
 }
 

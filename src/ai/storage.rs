@@ -3,7 +3,7 @@
 //! config API.
 
 use crate::Verb::{Delete, Get, Post};
-use crate::store::{Expect, File, Key};
+use crate::store::{ConfigFile, Key, Precondition};
 use crate::{Context, Error, Response, Result, Route};
 use nacre_shards::config::class::{ConfigClass, INTERNAL_GROUPS};
 use nacre_shards::config::entry::Entry;
@@ -80,14 +80,14 @@ async fn get(cx: &Context) -> Result<Response> {
 /// Replaces an existing config only if `casMd5` is its MD5.
 async fn put(cx: &Context) -> Result<Response> {
     let text = |name| cx.param(name).unwrap_or_default().to_owned();
-    let file = File {
+    let file = ConfigFile {
         key: key(cx)?,
         content: cx.required("content")?.to_owned(),
         config_type: TYPES.into_iter().find(|it| Some(*it) == cx.param("type")).unwrap_or("text"),
         tags: text("configTags"),
         app_name: text("appName"),
     };
-    cx.store().put(cx.namespace(), &file, Expect::from(cx.header("casmd5"))).await?;
+    cx.store().put(cx.namespace(), &file, Precondition::from(cx.header("casmd5"))).await?;
     Ok(Response::data(true))
 }
 

@@ -7,7 +7,7 @@ mod services;
 
 pub use services::{FixedService, Instance, Service};
 
-use crate::worker::{Core, Session};
+use crate::worker::{CoreHandle, Session};
 use crate::{Error, Result, cache, document, metrics, work};
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
@@ -54,7 +54,7 @@ impl Key {
 
 /// A config to write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct File {
+pub struct ConfigFile {
     pub key: Key,
     pub content: String,
     pub config_type: &'static str,
@@ -62,7 +62,7 @@ pub struct File {
     pub app_name: String,
 }
 
-impl File {
+impl ConfigFile {
     pub fn json(key: Key, content: String) -> Self {
         Self { config_type: "json", ..Self::text(key, content) }
     }
@@ -72,22 +72,20 @@ impl File {
     }
 }
 
-/// A config as it was read.
 #[derive(Debug, Clone)]
 pub struct StoredConfig {
     pub content: String,
     pub md5: String,
 }
 
-/// The condition of a write.
 #[derive(Debug, Clone, Copy)]
-pub enum Expect<'a> {
+pub enum Precondition<'a> {
     Absent,
     /// As in Nacos, this also holds if the config is absent.
     Md5(&'a str),
 }
 
-impl<'a> From<Option<&'a str>> for Expect<'a> {
+impl<'a> From<Option<&'a str>> for Precondition<'a> {
     fn from(md5: Option<&'a str>) -> Self {
         md5.map_or(Self::Absent, Self::Md5)
     }
@@ -95,7 +93,7 @@ impl<'a> From<Option<&'a str>> for Expect<'a> {
 
 #[derive(Debug)]
 pub struct Store {
-    core: Core,
+    core: CoreHandle,
     tables: Arc<Tables>,
     rules: ConfigSettings,
     has_database: bool,
@@ -119,9 +117,9 @@ impl Store {
         session: &Session,
         namespace: &str,
         is_write: bool,
-    ) -> Result<Box<dyn FnOnce(Core) -> Self + Send>> {
+    ) -> Result<Box<dyn FnOnce(CoreHandle) -> Self + Send>> {
         let backend = &session.backend;
-        validate::read::serving(&backend.tables)?;
+        validate::read::check_ready(&backend.tables)?;
         validate::config::http_name([Some("d"), Some("g"), Some(namespace)], backend.rules())
             .map_err(CallError::from)?;
         if is_write || backend.read_barrier.as_ref().is_some_and(|barrier| barrier.is_active()) {
@@ -134,7 +132,7 @@ impl Store {
         Ok(Box::new(move |core| Self { core, tables, rules, has_database, started, user, source }))
     }
 
-    pub fn core(&self) -> &Core {
+    pub fn core(&self) -> &CoreHandle {
         &self.core
     }
 
@@ -166,7 +164,7 @@ impl Store {
     /// The entry of a config. It can be sent to another thread without copying the content.
     pub fn entry(&self, namespace: &str, key: &Key) -> Option<Arc<Entry>> {
         let name = ConfigName { data_id: &key.data_id, group: &key.group, namespace };
-        name.fits().then(|| self.tables.get_any(name))?
+        name.is_valid().then(|| self.tables.get_any(name))?
     }
 
     fn read<T>(&self, namespace: &str, key: &Key, read: impl FnOnce(&Variant) -> T) -> Option<T> {
@@ -209,7 +207,6 @@ impl Store {
         self.read(namespace, key, outline).transpose()
     }
 
-    /// When a config was created and last modified.
     pub fn times_ms(&self, namespace: &str, key: &Key) -> Option<(u64, u64)> {
         self.read(namespace, key, |formal| (formal.created_ms, formal.modified_ms))
     }
@@ -243,15 +240,15 @@ impl Store {
     /// The namespaces that have configs in a group.
     pub fn namespaces(&self, group: &str) -> Vec<String> {
         let names = self.names(group);
-        let (mut found, mut index) = (Vec::new(), 0);
+        let (mut result, mut index) = (Vec::new(), 0);
         while let Some(key) = names.get(index) {
             let namespace = key.name().namespace;
             if !names.group_range(namespace, group).is_empty() {
-                found.push(namespace.to_owned());
+                result.push(namespace.to_owned());
             }
             index = names.namespace_range(namespace).end;
         }
-        found
+        result
     }
 
     /// The size up to which every config is accepted in this namespace.
@@ -259,13 +256,15 @@ impl Store {
         let rules = &self.rules;
         let Some(quotas) = &rules.quotas else { return rules.content_units_max };
         let capacities = self.tables.capacities();
-        let own = capacities.get(Scope::Namespace, namespace).map(|own| own.sizes.content_bytes);
-        let quota = own.filter(|bytes| *bytes > 0).unwrap_or(quotas.content_bytes);
+        let capacity = capacities
+            .get(Scope::Namespace, namespace)
+            .map(|capacity| capacity.sizes.content_bytes);
+        let quota = capacity.filter(|bytes| *bytes > 0).unwrap_or(quotas.content_bytes);
         rules.content_units_max.min(quota as usize)
     }
 
     /// Checks everything about a write that does not depend on other configs.
-    pub fn validate(&self, namespace: &str, file: &File) -> Result<()> {
+    pub fn validate(&self, namespace: &str, file: &ConfigFile) -> Result<()> {
         let (name, bytes_max) = (&file.key.data_id, self.content_bytes_max(namespace));
         if file.content.len() > bytes_max {
             metrics::limit_reached("content_bytes");
@@ -285,11 +284,17 @@ impl Store {
     }
 
     /// Fails with a conflict if the condition does not hold.
-    pub async fn put(&self, namespace: &str, file: &File, expect: Expect<'_>) -> Result<()> {
+    pub async fn put(
+        &self,
+        namespace: &str,
+        file: &ConfigFile,
+        expect: Precondition<'_>,
+    ) -> Result<()> {
         let mut request = publish_request(namespace, file, file.content.clone());
-        let md5 = if let Expect::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
+        let md5 = if let Precondition::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
         request.cas_md5 = Some(md5.to_owned().into());
-        let call = ConfigCall::RegistryPublish { request: Box::new(request), by: self.writer() };
+        let call =
+            ConfigCall::RegistryPublish { request: Box::new(request), source: self.writer() };
         self.commit(Call::Config(call)).await?;
         self.remove_grays(namespace, &file.key).await
     }
@@ -298,17 +303,18 @@ impl Store {
     pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
         self.remove_grays(namespace, key).await?;
         let request = remove_request(namespace, key, None);
-        self.commit(Call::Config(ConfigCall::RegistryRemove { request, by: self.writer() })).await
+        self.commit(Call::Config(ConfigCall::RegistryRemove { request, source: self.writer() }))
+            .await
     }
 
     /// Removes the gray releases of a config, which clients would get instead of it.
     pub async fn remove_grays(&self, namespace: &str, key: &Key) -> Result<()> {
-        // Those that an older release has accepted for an internal config are never served.
+        // Gray releases that an older release accepted for an internal config are never served.
         let entry = self.entry(namespace, key).filter(|_| !is_internal_group(&key.group));
         let Some(entry) = entry else { return Ok(()) };
         for gray in &*entry.grays {
             let request = remove_request(namespace, key, Some(&gray.name));
-            self.commit(Call::Config(ConfigCall::RemoveGray { request, by: self.writer() }))
+            self.commit(Call::Config(ConfigCall::RemoveGray { request, source: self.writer() }))
                 .await?;
         }
         Ok(())
@@ -321,11 +327,11 @@ impl Store {
 
     /// Sends a call to the shard of the request's core.
     pub async fn call_shard(&self, call: Call) -> Result<CallResult> {
-        let ask =
+        let send =
             |session: Rc<Session>| async move { session.backend.shard_client.call(call).await };
-        match self.core.call(ask).await? {
+        match self.core.call(send).await? {
             CallResult::Rejected(rejection) => Err(rejection.into()),
-            answer => Ok(answer),
+            reply => Ok(reply),
         }
     }
 
@@ -369,7 +375,11 @@ fn remove_request(
     })
 }
 
-fn publish_request(namespace: &str, file: &File, content: String) -> ConfigPublishRequest<'static> {
+fn publish_request(
+    namespace: &str,
+    file: &ConfigFile,
+    content: String,
+) -> ConfigPublishRequest<'static> {
     let details =
         [("type", file.config_type), ("config_tags", &file.tags), ("appName", &file.app_name)];
     ConfigPublishRequest {

@@ -34,9 +34,9 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A lock for each key that is in use on this thread.
 #[derive(Default)]
-pub struct Locks<T>(RefCell<HashMap<String, Weak<Mutex<T>>>>);
+pub struct KeyedLocks<T>(RefCell<HashMap<String, Weak<Mutex<T>>>>);
 
-impl<T: Default> Locks<T> {
+impl<T: Default> KeyedLocks<T> {
     pub fn get(&self, key: &str) -> Rc<Mutex<T>> {
         let mut locks = self.0.borrow_mut();
         locks.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -49,7 +49,7 @@ impl<T: Default> Locks<T> {
 }
 
 thread_local! {
-    static TENANT_LOCKS: Locks<()> = Locks::default();
+    static TENANT_LOCKS: KeyedLocks<()> = KeyedLocks::default();
 }
 
 /// Runs a job. A tenant's jobs wait here, so that a burst of its replicas cannot fill the queue.
@@ -106,8 +106,8 @@ pub fn tree_bytes(json: &[u8]) -> usize {
 
 /// The position after the string that contains `at`.
 fn string_end(json: &[u8], mut at: usize) -> usize {
-    while let Some(found) = json.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
-        at += found + 1;
+    while let Some(offset) = json.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
+        at += offset + 1;
         if json[at - 1] == b'"' {
             return at;
         }
@@ -134,7 +134,7 @@ pub fn encode(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec
 }
 
 /// Encodes an element of a list, so that its tree can be freed before the next one is built.
-pub fn flatten(element: &impl Serialize) -> Result<Box<RawValue>> {
+pub fn to_raw_json(element: &impl Serialize) -> Result<Box<RawValue>> {
     check_memory()?;
     serde_json::value::to_raw_value(element)
         .map_err(|error| Error::internal(format!("failed to encode JSON: {error}")))

@@ -1,6 +1,6 @@
 //! Runs handlers on the node's `ai` thread, so that none of them can stall a core.
 //!
-//! The request's task stays on its core, where it executes the handler's calls of the shard. They
+//! The request's task stays on its core, where it executes the handler's calls to the shard. They
 //! are therefore audited like those of any other request. Dropping that task cancels the handler.
 
 use crate::{Error, Result, cache};
@@ -39,20 +39,24 @@ pub struct Session {
 
 impl Session {
     /// Queries the policy service, if there is one.
-    pub async fn consult(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
-        let via = if self.connection.is_some() { Protocol::Grpc } else { Protocol::Http };
+    pub async fn check_policy(
+        &self,
+        action: Action,
+        resource: &Resource<'_>,
+    ) -> Result<(), Denial> {
+        let protocol = if self.connection.is_some() { Protocol::Grpc } else { Protocol::Http };
         let authenticator = &self.backend.authenticator;
         authenticator
-            .check_policy(self.claims.as_deref(), (action, resource), (self.source, via))
+            .check_policy(self.claims.as_deref(), (action, resource), (self.source, protocol))
             .await
     }
 }
 
 /// A handler's access to the core of its request.
 #[derive(Debug)]
-pub struct Core(mpsc::Sender<CoreCall>);
+pub struct CoreHandle(mpsc::Sender<CoreCall>);
 
-impl Core {
+impl CoreHandle {
     /// Runs `call` on the core. It must be short.
     pub async fn call<F: Future<Output: Send + 'static> + 'static>(
         &self,
@@ -73,13 +77,13 @@ fn cancelled() -> Error {
 /// Runs a handler on the thread, and its calls on this core.
 pub async fn run<T: Send + 'static>(
     session: Session,
-    handler: Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, Result<T>> + Send>,
+    handler: Box<dyn FnOnce(CoreHandle) -> LocalBoxFuture<'static, Result<T>> + Send>,
 ) -> Result<T> {
     let (calls, mut received) = mpsc::channel(QUEUED_MAX);
     let ((respond, response), tenant) = (oneshot::channel(), Tenant::current());
     let start = move || {
         let task = async move {
-            let mut handler = handler(Core(calls.clone()));
+            let mut handler = handler(CoreHandle(calls.clone()));
             let (scoped, closed) = (tenant.scope(std::pin::Pin::new(&mut handler)), calls.closed());
             if let Either::Left((output, _)) = select(pin!(scoped), pin!(closed)).await {
                 _ = respond.send(output);
@@ -114,6 +118,6 @@ async fn thread() -> Result<&'static mpsc::Sender<Start>> {
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));
     }
-    // If another request was faster, this thread ends with its queue.
+    // If another request started its thread first, this one exits when its queue is dropped.
     Ok(THREAD.get_or_init(|| starts))
 }

@@ -15,7 +15,6 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// Paths of the index page.
 const INDEX_PATHS: [&str; 2] = ["", "index.html"];
 
 /// Directories of Nacos' other consoles. They redirect to the index page, because its URLs are
@@ -26,7 +25,6 @@ const OTHER_CONSOLES: [&str; 2] = ["next", "legacy"];
 #[derive(Debug, Clone, Copy)]
 pub struct BrowserHeaders<'a> {
     pub accepts_gzip: bool,
-    /// `If-None-Match`.
     pub if_none_match: Option<&'a str>,
 }
 
@@ -150,16 +148,16 @@ mod tests {
 
     #[test]
     #[cfg_attr(not(console_built), ignore = "built without the console")]
-    fn the_first_load_is_at_most_150_kb_and_cached() {
+    fn initial_load_is_at_most_150_kb_and_cached() {
         let names = first_load();
         for extension in [".js", ".css", ".svg"] {
             assert!(names.iter().any(|name| name.ends_with(extension)), "{names:?}");
         }
         let mut bytes = page("/", "", BROWSER).expect("index.html").body().bytes().len();
         for name in names {
-            let found = page(&format!("/{name}"), "", BROWSER).expect(&name);
-            assert!(header(&found, "cache-control").contains("immutable"), "{name}");
-            bytes += found.body().bytes().len();
+            let reply = page(&format!("/{name}"), "", BROWSER).expect(&name);
+            assert!(header(&reply, "cache-control").contains("immutable"), "{name}");
+            bytes += reply.body().bytes().len();
         }
         assert!(bytes <= 150_000, "{bytes} bytes, compressed");
     }
@@ -178,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_allows_neither_inline_code_nor_other_hosts() {
+    fn csp_forbids_inline_code_and_other_hosts() {
         let first = page("/", "", BROWSER).expect("index.html");
         let policy = header(&first, "content-security-policy");
         assert!(policy.starts_with("default-src 'none';"), "{policy}");

@@ -96,7 +96,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes of a request body. Plenty for names and metadata; Nacos' own limit.
+/// Size limit of a request body. It is Nacos' own limit, and ample for names and metadata.
 const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// Bytes of a body with a config's content: enough for the longest content in ASCII with every byte
@@ -136,8 +136,6 @@ pub struct Api {
 }
 
 impl Api {
-    /// Creates the API of one core, with that core's `shard_client` and `authenticator`.
-    ///
     /// `metrics` is the core's metrics block and clock.
     pub fn new(
         info: Arc<NodeInfo>,
@@ -179,7 +177,7 @@ impl Api {
         Box::pin(async move { console_api::nodes::handle_query(&api, &query).await })
     }
 
-    /// Bytes of request bodies held now.
+    /// Bytes of request bodies currently buffered.
     pub fn body_bytes(&self) -> usize {
         self.body_budget.used()
     }
@@ -204,7 +202,6 @@ impl Api {
         Box::pin(async move { server.serve(listener, stop, handler).await })
     }
 
-    /// Handles one request.
     async fn handle(self: Rc<Self>, conn: ConnectionInfo, request: Request) -> Reply {
         let (counters, epoch) = &self.metrics;
         let start_us = epoch.elapsed_us();
@@ -230,8 +227,8 @@ impl Api {
                 };
                 memory::within_budget(reply, &head.method, route)
             }
-            RouteMatch::OtherMethods(rows, at) => {
-                self.method_not_allowed(&head.method, path, rows, &at)
+            RouteMatch::OtherMethods(rows, indexes) => {
+                self.method_not_allowed(&head.method, path, rows, &indexes)
             }
             RouteMatch::NotFound if self.is_registry => extension::registry_not_found(),
             RouteMatch::NotFound => {
@@ -293,8 +290,8 @@ impl Api {
         if let Some(forced) = self.forced_response(head) {
             return forced;
         }
-        if let Some(gone) = self.disabled_response(route, head.uri.path()) {
-            return gone;
+        if let Some(disabled) = self.disabled_response(route, head.uri.path()) {
+            return disabled;
         }
         if let Some(limited) = admission::rate_limit(self, route).await {
             return limited;
@@ -331,13 +328,13 @@ impl Api {
             headers: &head.headers,
             forwarded: FORWARDED.iter().any(|name| head.headers.contains_key(name)),
             claims: None,
-            reach: NamespaceAccess::default(),
+            namespace_access: NamespaceAccess::default(),
         };
         let mut allowed =
             permissions::authorize(self, route, &input).await.map(|claims| input.claims = claims);
         if allowed.is_ok() && self.authenticator.ext_authz().is_some() {
-            let scope_filter = Box::pin(permissions::reach(self, route, &input)).await;
-            allowed = scope_filter.map(|scope_filter| input.reach = scope_filter);
+            let scope_filter = Box::pin(permissions::namespace_access(self, route, &input)).await;
+            allowed = scope_filter.map(|scope_filter| input.namespace_access = scope_filter);
         }
         let audited = audit::request(self, (route, &input), conn.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
@@ -353,7 +350,6 @@ impl Api {
         self.execute(route, &input, audited).await
     }
 
-    /// Executes an authorized request.
     async fn execute(
         &self,
         route: &Route,
@@ -377,12 +373,12 @@ impl Api {
 
     /// Logs the request if the operator watches this client.
     fn log_if_watched(&self, input: &Input<'_>, reply: &Reply) {
-        let watched = &self.info.limits.watched;
+        let watched = &self.info.limits.monitored;
         if watched.contains(|| Some(input.source)) {
-            let (what, params) =
+            let (target, params) =
                 (format_args!("{} {}", input.method, input.path), input.form.iter());
             let now_ms = self.authenticator.now().unix_ms;
-            watched.log_request(input.source, what, params, reply.status().as_u16(), now_ms);
+            watched.log_request(input.source, target, params, reply.status().as_u16(), now_ms);
         }
     }
 
@@ -390,7 +386,7 @@ impl Api {
         match operation.handler {
             Handler::Inline(Inline::InstanceList) => instance::list(self, input).await,
             Handler::Inline(Inline::HostList) => instance::hosts(self, input).await,
-            Handler::Inline(Inline::Heartbeat) => instance::beat(self, input).await,
+            Handler::Inline(Inline::Heartbeat) => instance::heartbeat(self, input).await,
             Handler::Inline(Inline::Config(read)) => config::read(self, read, input).await,
             Handler::Boxed(handler) => self.call_boxed(operation, handler, input).await,
             Handler::Unsupported(reason) => Err(unsupported(reason)),
@@ -454,7 +450,8 @@ impl Api {
         let is_granted = |claims: &Rc<Claims>| {
             self.authenticator.check_permission(&claims.user, action, resource).is_ok()
         };
-        input.reach.allows(action, resource) && input.claims.as_ref().is_none_or(is_granted)
+        input.namespace_access.allows(action, resource)
+            && input.claims.as_ref().is_none_or(is_granted)
     }
 
     /// Nacos' parameter check, for names that no shard validates.
@@ -471,8 +468,12 @@ impl Api {
     }
 
     /// Runs a read-only query on one core.
-    async fn inspect(&self, core: Core, look: Inspection) -> Result<InspectionReply, CallError> {
-        let reply = self.core_query.inspect(core, look).await;
+    async fn inspect(
+        &self,
+        core: Core,
+        inspection: Inspection,
+    ) -> Result<InspectionReply, CallError> {
+        let reply = self.core_query.inspect(core, inspection).await;
         reply.ok_or_else(|| CallError::busy("A core of this node is not responding."))
     }
 
@@ -485,7 +486,7 @@ impl Api {
                 let reason = if is_full { ErrorKind::Busy } else { ErrorKind::Invalid };
                 Err(CallError::new(reason, rejection.code, rejection.text))
             }
-            CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
+            CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
             other => Err(unexpected(&other)),
         }
     }
@@ -500,7 +501,7 @@ impl Api {
 
     /// The response if the compatibility switch of this label is off.
     fn gone_response(&self, label: Label, path: &str) -> Option<Reply> {
-        let on = match label {
+        let is_enabled = match label {
             Label::None => true,
             Label::Open => self.info.switches.client,
             Label::Admin => self.info.switches.admin,
@@ -509,12 +510,12 @@ impl Api {
             Label::Inner => false,
         };
         const MESSAGE: &str = r#"{"code":40000,"message":"Current API will be deprecated, please use API(s) under /v3","data":null}"#;
-        (!on).then(|| response::error(StatusCode::GONE, MESSAGE, path))
+        (!is_enabled).then(|| response::error(StatusCode::GONE, MESSAGE, path))
     }
 
     fn is_naming_v1(&self, path: &str) -> bool {
-        let below = path.strip_prefix(&*self.info.context_path);
-        !self.is_console && below.is_some_and(|below| below.starts_with("/v1/ns/"))
+        let suffix = path.strip_prefix(&*self.info.context_path);
+        !self.is_console && suffix.is_some_and(|suffix| suffix.starts_with("/v1/ns/"))
     }
 
     fn method_not_allowed(
@@ -522,9 +523,9 @@ impl Api {
         method: &Method,
         path: &str,
         rows: &[Route],
-        at: &[usize],
+        indexes: &[usize],
     ) -> Reply {
-        let allow = route::allow(rows, at);
+        let allow = route::allow(rows, indexes);
         let allow = header::HeaderValue::from_str(&allow).expect("made of method names");
         let mut reply = if method == Method::OPTIONS {
             reply::text(StatusCode::OK, "")

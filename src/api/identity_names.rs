@@ -1,9 +1,9 @@
 //! Validates the names of users, roles and resources for the HTTP API and the admin socket.
 
-use nacre_shards::durable::identity::change::{IdentityChange, InvalidText};
+use nacre_shards::durable::identity::change::{IdentityChange, ValidationError};
 
 /// [`IdentityChange::check`], with a separate message for control characters.
-pub fn check(change: &IdentityChange<'_>) -> Result<(), InvalidText> {
+pub fn check(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
     let names = match *change {
         IdentityChange::CreateUser { name, .. }
         | IdentityChange::SetPassword { name, .. }

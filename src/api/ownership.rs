@@ -1,4 +1,4 @@
-//! Ends the ownership of AI resources when a user name changes hands.
+//! Clears the ownership of AI resources when a user name is deleted or reused.
 //!
 //! Records name their owner, and neither Nacos' schema nor a directory has a user ID. So a name is
 //! removed from all records after its user is deleted, and again before a user is created. The
@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::{CommandReply, Refused};
+use nacre_shards::durable::answer::{CommandRejection, CommandReply};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::ownership;
@@ -16,9 +16,6 @@ use nacre_shards::durable::ownership;
 const ATTEMPTS_MAX: usize = 8;
 
 /// Commits a change of users with `put`, together with its effect on ownership.
-///
-/// # Errors
-/// Those of `put`.
 pub async fn commit<E>(
     tables: &Tables,
     change: IdentityChange<'_>,
@@ -30,12 +27,12 @@ pub async fn commit<E>(
     {
         return Ok(rejection);
     }
-    let answer = put(Command::Identity(change).encode()).await?;
-    match (change, &answer) {
+    let reply = put(Command::Identity(change).encode()).await?;
+    match (change, &reply) {
         (IdentityChange::DeleteUser { name }, CommandReply::Done { .. }) => {
-            Ok(release(tables, name, put).await?.unwrap_or(answer))
+            Ok(release(tables, name, put).await?.unwrap_or(reply))
         }
-        _ => Ok(answer),
+        _ => Ok(reply),
     }
 }
 
@@ -48,15 +45,18 @@ async fn release<E>(
     for key in ownership::owned_by(tables, user) {
         for attempt in 1..=ATTEMPTS_MAX {
             let Some(command) = ownership::release(tables, &key, user) else { break };
-            let CommandReply::Rejected(refused) = put(command).await? else { break };
-            if refused.code != Code::ResourceConflict || attempt == ATTEMPTS_MAX {
-                let (name, reason) = (key.name(), &refused.text);
+            let CommandReply::Rejected(rejection) = put(command).await? else { break };
+            if rejection.code != Code::ResourceConflict || attempt == ATTEMPTS_MAX {
+                let (name, reason) = (key.name(), &rejection.text);
                 let text = format!(
                     "failed to remove {user} as the owner of AI resource {} in namespace {}: \
                      {reason}",
                     name.data_id, name.namespace
                 );
-                return Ok(Some(CommandReply::Rejected(Refused { text: text.into(), ..refused })));
+                return Ok(Some(CommandReply::Rejected(CommandRejection {
+                    text: text.into(),
+                    ..rejection
+                })));
             }
         }
     }

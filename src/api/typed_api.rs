@@ -58,7 +58,6 @@ use std::time::Duration;
 /// The id of the first method; the others follow in the order of `METHODS`.
 pub const FIRST_METHOD_ID: u8 = nacre_node::reactor::FIRST_TASK_METHOD;
 
-/// What a method does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Op {
     Register,
@@ -121,7 +120,6 @@ const METHODS: &[(&str, Op, Kind)] = &[
     ("/nacre.lock.v1.LockService/GetLock", Op::GetLock, Kind::Unary),
 ];
 
-/// The paths of all methods.
 pub fn paths() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|(path, ..)| *path)
 }
@@ -143,7 +141,6 @@ pub struct TypedApi {
     pub metrics: metrics::Core,
     pub epoch: Epoch,
     pub redo: RedoWindow,
-    /// The number of cores of the node.
     pub cores: u16,
 }
 
@@ -151,7 +148,7 @@ type Outcome<T> = Result<T, RpcError>;
 
 impl Handler for TypedApi {
     fn method(&self, path: &[u8]) -> Option<Method> {
-        let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
+        let at = METHODS.iter().position(|(method_path, ..)| method_path.as_bytes() == path)?;
         let (path, _, kind) = METHODS[at];
         let mode = self.tables.modules().local();
         is_service_enabled(mode, &path[1..])
@@ -166,7 +163,7 @@ impl Handler for TypedApi {
     ) -> Option<Reply> {
         let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
-        if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {
+        if !matches!(op, Op::Query | Op::Register) || self.is_auth_enabled() || is_limited() {
             return Some(reply);
         }
         let prepared = match op {
@@ -182,7 +179,7 @@ impl Handler for TypedApi {
             }
             Ok((call, encoder)) => {
                 let api = Rc::clone(&self);
-                let then = move |answer| reply.end(to_response(encoder.message(&api, answer)));
+                let then = move |result| reply.end(to_response(encoder.message(&api, result)));
                 self.shard_client.call_then(call, then);
             }
             Err(error) => reply.end(to_response::<EncodedMessage>(Err(error))),
@@ -279,16 +276,15 @@ async fn handle_unary(
 }
 
 impl TypedApi {
-    /// Sends a call to the shard.
     async fn call_shard(&self, call: message::call::Call) -> Outcome<result::CallResult> {
         match self.shard_client.call(call).await {
             result::CallResult::Rejected(rejection) => Err(rejection.into()),
-            answer => Ok(answer),
+            reply => Ok(reply),
         }
     }
 
     /// Whether authentication or external authorization is enabled.
-    fn is_guarded(&self) -> bool {
+    fn is_auth_enabled(&self) -> bool {
         self.authenticator.is_enabled_for(Scope::Clients)
             || self.authenticator.ext_authz().is_some()
     }

@@ -10,7 +10,7 @@ use super::credentials::Credentials;
 use super::ext_authz::{AuthzCheck, ExtAuthz, NamespaceAccess, Principal, Protocol};
 use super::ldap::PREFIX;
 use super::oidc::TokenError;
-use super::oidc::client::Exchange;
+use super::oidc::client::CodeGrant;
 use super::oidc::metadata::ProviderMetadata;
 use super::password::Password;
 use super::password_cache::PasswordCache;
@@ -45,7 +45,6 @@ struct Inner {
     policy: Arc<Policy>,
     /// Whether requests of gRPC clients need authorization.
     checks_clients: bool,
-    /// The policy service, if there is one.
     ext_authz: Option<ExtAuthz>,
     tables: Arc<Tables>,
     state: RefCell<State>,
@@ -139,7 +138,6 @@ impl From<Denial> for AuthorizeError {
     }
 }
 
-/// The result of a login.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
     pub token: String,
@@ -163,7 +161,7 @@ impl Authenticator {
     pub fn new(
         policy: Arc<Policy>,
         tables: Arc<Tables>,
-        counter: JobSender,
+        job_sender: JobSender,
         core_waker: Arc<CoreWaker>,
         epoch: Epoch,
     ) -> Self {
@@ -173,7 +171,7 @@ impl Authenticator {
             key_version: None,
             tokens: TokenCache::default(),
             passwords: PasswordCache::default(),
-            client: PasswordClient::new(counter, core_waker),
+            client: PasswordClient::new(job_sender, core_waker),
             pending: HashMap::default(),
             counts: AuthCounters::default(),
         };
@@ -199,7 +197,7 @@ impl Authenticator {
     }
 
     /// The replicated users and permissions, shared by all cores.
-    pub fn identities(&self) -> &auth::Shared {
+    pub fn identities(&self) -> &auth::SharedIdentities {
         self.0.tables.identities()
     }
 
@@ -284,19 +282,20 @@ impl Authenticator {
         all: &Identities,
     ) -> Option<Vec<Option<AuthzCheck>>> {
         let mut resources = config_batch_listen::permissions(request);
-        if !resources.any(|(_, resource)| service.rules().applies_to(&resource)) {
+        if !resources.any(|(_, resource)| service.settings().applies_to(&resource)) {
             return None;
         }
         let caller = principal(claims, all);
         let check = |action, resource: &Resource<'_>| {
-            let may = |claims: &Claims| all.decide(&claims.user, action, resource).is_ok();
-            let is_checked = service.rules().applies_to(resource) && claims.is_none_or(may);
+            let is_granted = |claims: &Claims| all.decide(&claims.user, action, resource).is_ok();
+            let is_checked =
+                service.settings().applies_to(resource) && claims.is_none_or(is_granted);
             is_checked.then(|| AuthzCheck::new(&caller, action, resource)).flatten()
         };
-        let questions: Vec<_> = config_batch_listen::permissions(request)
+        let checks: Vec<_> = config_batch_listen::permissions(request)
             .map(|(action, resource)| check(action, &resource))
             .collect();
-        questions.iter().any(Option::is_some).then_some(questions)
+        checks.iter().any(Option::is_some).then_some(checks)
     }
 
     /// Queries the policy service about one request whose user has the permission.
@@ -307,15 +306,15 @@ impl Authenticator {
         &self,
         claims: Option<&Claims>,
         (action, resource): (Action, &Resource<'_>),
-        (from, via): (IpAddr, Protocol),
+        (from, protocol): (IpAddr, Protocol),
     ) -> Result<(), Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(()) };
-        if !service.rules().applies_to(resource) {
+        if !service.settings().applies_to(resource) {
             return Ok(());
         }
         let caller = principal(claims, &self.identities().load());
         match AuthzCheck::new(&caller, action, resource) {
-            Some(check) => service.check(&check, from, via).await,
+            Some(check) => service.check(&check, from, protocol).await,
             None => Ok(()),
         }
     }
@@ -330,25 +329,25 @@ impl Authenticator {
         claims: Option<&Claims>,
         action: Action,
         resources: &[Resource<'_>],
-        (from, via): (IpAddr, Protocol),
+        (from, protocol): (IpAddr, Protocol),
     ) -> Result<Box<[bool]>, Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(Box::default()) };
-        if !resources.iter().any(|resource| service.rules().applies_to(resource)) {
+        if !resources.iter().any(|resource| service.settings().applies_to(resource)) {
             return Ok(Box::default());
         }
         let caller = principal(claims, &self.identities().load());
         let check = |resource: &Resource<'_>| {
-            let is_checked = service.rules().applies_to(resource);
+            let is_checked = service.settings().applies_to(resource);
             is_checked.then(|| AuthzCheck::new(&caller, action, resource)).flatten()
         };
         let checks: Vec<_> = resources.iter().map(check).collect();
-        service.check_all(&checks, from, via).await
+        service.check_all(&checks, from, protocol).await
     }
 
     /// The policy service's decisions on the checks from [`Authenticator::authorize`].
     ///
     /// # Errors
-    /// Nothing of the request is allowed.
+    /// No part of the request is allowed.
     pub async fn run_policy_checks(
         &self,
         checks: &[Option<AuthzCheck>],
@@ -364,24 +363,23 @@ impl Authenticator {
     ///
     /// # Errors
     /// Too many checks are in flight.
-    pub async fn reach(
+    pub async fn namespace_access(
         &self,
         claims: Option<&Claims>,
-        (from, via): (IpAddr, Protocol),
+        (from, protocol): (IpAddr, Protocol),
         actions: &[Action],
     ) -> Result<NamespaceAccess, Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(NamespaceAccess::default()) };
         let caller = principal(claims, &self.identities().load());
-        NamespaceAccess::query(service, &caller, (from, via), actions).await
+        NamespaceAccess::query(service, &caller, (from, protocol), actions).await
     }
 
-    /// The default until [`Authenticator::reach`] is called: denies everything that the policy
-    /// service controls.
-    pub fn unknown_reach(&self) -> NamespaceAccess {
+    /// The default until [`Authenticator::namespace_access`] is called: denies everything that the
+    /// policy service controls.
+    pub fn default_namespace_access(&self) -> NamespaceAccess {
         NamespaceAccess::unknown(self.0.ext_authz.as_ref())
     }
 
-    /// The policy service, if there is one.
     pub fn ext_authz(&self) -> Option<&ExtAuthz> {
         self.0.ext_authz.as_ref()
     }
@@ -396,7 +394,7 @@ impl Authenticator {
         if let Some(token) = credentials.token() {
             let mut state = self.0.state.borrow_mut();
             return match self.token_user(&mut state, token, now, all) {
-                Ok(known) => Ok(known),
+                Ok(verified) => Ok(verified),
                 Err(TokenError::UnknownKey) => Err(AuthorizeError::NeedsPasswordCheck),
                 Err(TokenError::Denied(denial)) => Err(denial.into()),
             };
@@ -410,9 +408,6 @@ impl Authenticator {
     }
 
     /// Identifies a user by a token, or else by a password that is in the cache.
-    ///
-    /// # Errors
-    /// The credentials are missing or invalid.
     pub fn identify(
         &self,
         credentials: &Credentials<'_>,
@@ -421,7 +416,7 @@ impl Authenticator {
         let mut state = self.0.state.borrow_mut();
         if let Some(token) = credentials.token() {
             return match self.token_user(&mut state, token, now, &self.identities().load()) {
-                Ok(known) => Ok(Identification::User(Rc::clone(&known.claims))),
+                Ok(verified) => Ok(Identification::User(Rc::clone(&verified.claims))),
                 Err(TokenError::UnknownKey) => Ok(Identification::NeedsKeyRefresh),
                 Err(TokenError::Denied(denial)) => Err(denial),
             };
@@ -557,8 +552,6 @@ impl Authenticator {
         self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.local_name(user).into())
     }
 
-    /// Hashes a new password.
-    ///
     /// # Errors
     /// The password queue is full; respond with 503.
     pub async fn hash(&self, password: Password) -> Result<Option<String>, Denial> {
@@ -569,9 +562,6 @@ impl Authenticator {
     }
 
     /// Issues a token for these credentials.
-    ///
-    /// # Errors
-    /// The credentials are missing or invalid.
     pub async fn login(
         &self,
         credentials: &Credentials<'_>,
@@ -620,7 +610,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// The identity provider rejects the login or is unreachable.
-    pub async fn exchange(&self, grant: Exchange, from: IpAddr) -> Result<Login, Denial> {
+    pub async fn exchange(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
         match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
             Some(JobResult::Exchanged(Ok(claims))) => self.begin_session(&claims.user, u64::MAX),
@@ -633,7 +623,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// The provider is unreachable.
-    pub async fn provider(&self) -> Result<Arc<ProviderMetadata>, Denial> {
+    pub async fn provider_metadata(&self) -> Result<Arc<ProviderMetadata>, Denial> {
         let oidc = self.0.policy.oidc.as_ref().ok_or(Denial::NoProvider)?;
         if oidc.metadata().is_none() {
             self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
@@ -641,10 +631,7 @@ impl Authenticator {
         oidc.metadata().ok_or(Denial::NoProvider)
     }
 
-    /// Like [`Authenticator::identify`], but also compares passwords that are not in the cache.
-    ///
-    /// # Errors
-    /// The credentials are missing or invalid.
+    /// Like [`Authenticator::identify`], but also verifies passwords that are not cached.
     pub async fn verify_credentials(
         &self,
         credentials: &Credentials<'_>,
@@ -672,15 +659,10 @@ impl Authenticator {
         }
     }
 
-    /// Whether this user has all permissions.
     pub fn is_administrator(&self, user: &Subject) -> bool {
         self.identities().load().is_administrator(user)
     }
 
-    /// Checks whether this user has permission to access a resource.
-    ///
-    /// # Errors
-    /// [`Denial::Forbidden`].
     pub fn check_permission(
         &self,
         user: &Subject,
@@ -690,7 +672,6 @@ impl Authenticator {
         self.identities().load().decide(user, action, resource)
     }
 
-    /// Whether authentication is on for this scope.
     pub fn is_enabled_for(&self, scope: Scope) -> bool {
         self.0.policy.is_enabled_for(scope)
     }
@@ -700,7 +681,6 @@ impl Authenticator {
         self.0.policy.is_external(user)
     }
 
-    /// Whether this is an LDAP user.
     pub fn is_ldap_user(&self, user: &str) -> bool {
         self.0.policy.directory.is_some() && user.starts_with(PREFIX)
     }
@@ -747,7 +727,7 @@ impl Authenticator {
 
     /// Wakes the tasks that wait for a worker's result or for a change of the identity table;
     /// called once a turn. Returns their number.
-    pub fn collect(&self) -> usize {
+    pub fn wake_tasks(&self) -> usize {
         let mut woken = self.wake_watchers();
         let mut state = self.0.state.borrow_mut();
         if state.client.is_idle() {
@@ -766,12 +746,11 @@ impl Authenticator {
         woken
     }
 
-    /// Whether [`Authenticator::collect`] has nothing to do.
+    /// Whether [`Authenticator::wake_tasks`] has nothing to do.
     pub fn is_idle(&self) -> bool {
         self.0.state.borrow().client.is_idle()
     }
 
-    /// The current time by the core's clock.
     pub fn now(&self) -> Now {
         self.0.state.borrow_mut().clock.tick().now
     }

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_record_rejects_further_names() {
+    fn full_record_rejects_new_names() {
         let mut baselines = Baselines::default();
         (0..BASELINES_MAX + 9).for_each(|at| baselines.merge(entry(&at.to_string(), "hash")));
         assert!(baselines.encode().len() <= SWITCH_VALUE_BYTES_MAX);

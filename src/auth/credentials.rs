@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn debug_output_hides_secrets() {
-        let shown = format!("{:?}", parse(&[("password", "hidden"), ("accessToken", "hidden")]));
-        assert!(!shown.contains("hidden"), "{shown}");
+        let debug_text =
+            format!("{:?}", parse(&[("password", "hidden"), ("accessToken", "hidden")]));
+        assert!(!debug_text.contains("hidden"), "{debug_text}");
     }
 }

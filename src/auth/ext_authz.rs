@@ -25,13 +25,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The settings of external authorization.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExtAuthzSettings {
     pub address: Address,
     /// The namespaces that the service controls.
     pub namespaces: Vec<String>,
-    /// The timeout of a check.
     pub timeout: Duration,
     /// Whether requests are allowed when the service does not respond.
     pub fail_open: bool,
@@ -47,10 +45,9 @@ impl ExtAuthzSettings {
             "" => PUBLIC,
             namespace => namespace,
         };
-        self.namespaces.iter().position(|known| known == namespace)
+        self.namespaces.iter().position(|configured| configured == namespace)
     }
 
-    /// Whether the service controls this resource.
     pub fn applies_to(&self, resource: &Resource<'_>) -> bool {
         match resource {
             Resource::Item { namespace, .. } => self.position(namespace).is_some(),
@@ -77,7 +74,7 @@ pub struct ExtAuthzCounters {
 pub struct ExtAuthz(Rc<Inner>);
 
 struct Inner {
-    rules: Arc<ExtAuthzSettings>,
+    settings: Arc<ExtAuthzSettings>,
     client: Client,
     cache: RefCell<DecisionCache>,
     in_flight: Cell<usize>,
@@ -95,18 +92,18 @@ impl Drop for Permit<'_> {
 
 impl ExtAuthz {
     /// Connects lazily, at the first check.
-    pub fn new(rules: Arc<ExtAuthzSettings>) -> Self {
+    pub fn new(settings: Arc<ExtAuthzSettings>) -> Self {
         Self(Rc::new(Inner {
-            client: Client::new(rules.address.clone()),
-            rules,
+            client: Client::new(settings.address.clone()),
+            settings,
             cache: RefCell::default(),
             in_flight: Cell::default(),
             counts: Cell::default(),
         }))
     }
 
-    pub fn rules(&self) -> &Arc<ExtAuthzSettings> {
-        &self.0.rules
+    pub fn settings(&self) -> &Arc<ExtAuthzSettings> {
+        &self.0.settings
     }
 
     pub fn counts(&self) -> ExtAuthzCounters {
@@ -119,18 +116,14 @@ impl ExtAuthz {
         self.0.counts.set(counts);
     }
 
-    /// Runs one check.
-    ///
-    /// # Errors
-    /// The request is denied.
     pub async fn check(
         &self,
         authz: &AuthzCheck,
         from: IpAddr,
-        via: Protocol,
+        protocol: Protocol,
     ) -> Result<(), Denial> {
         let _room = self.reserve(1)?;
-        self.decide(authz, from, via).await
+        self.decide(authz, from, protocol).await
     }
 
     /// Runs the checks of one request concurrently, and returns a decision for each. `None` needs
@@ -143,7 +136,7 @@ impl ExtAuthz {
         &self,
         checks: &[Option<AuthzCheck>],
         from: IpAddr,
-        via: Protocol,
+        protocol: Protocol,
     ) -> Result<Box<[bool]>, Denial> {
         let mut allowed = Vec::with_capacity(checks.len());
         for batch in checks.chunks(POLICY_BATCH_MAX) {
@@ -152,7 +145,7 @@ impl ExtAuthz {
                 let service = self.clone();
                 spawn(async move {
                     match authz {
-                        Some(authz) => service.decide(&authz, from, via).await,
+                        Some(authz) => service.decide(&authz, from, protocol).await,
                         None => Ok(()),
                     }
                 })
@@ -179,9 +172,14 @@ impl ExtAuthz {
         Ok(Permit(in_flight, checks))
     }
 
-    async fn decide(&self, authz: &AuthzCheck, from: IpAddr, via: Protocol) -> Result<(), Denial> {
-        let Inner { rules, client, cache, .. } = &*self.0;
-        let message = authz.message(from, via).encode_to_vec();
+    async fn decide(
+        &self,
+        authz: &AuthzCheck,
+        from: IpAddr,
+        protocol: Protocol,
+    ) -> Result<(), Denial> {
+        let Inner { settings: rules, client, cache, .. } = &*self.0;
+        let message = authz.message(from, protocol).encode_to_vec();
         let cached = cache.borrow().get(&message, now());
         let allows = match cached {
             Some(allows) => {
@@ -213,7 +211,7 @@ impl ExtAuthz {
 #[derive(Debug, Clone, Default)]
 pub struct NamespaceAccess {
     /// `None`: there is no such service.
-    rules: Option<Arc<ExtAuthzSettings>>,
+    settings: Option<Arc<ExtAuthzSettings>>,
     /// Read and write, in the order of the configured namespaces. Empty if the service was not
     /// queried.
     allowed: Box<[[bool; 2]]>,
@@ -222,26 +220,27 @@ pub struct NamespaceAccess {
 impl NamespaceAccess {
     /// The state before the service is queried: denies everything in its namespaces.
     pub fn unknown(service: Option<&ExtAuthz>) -> Self {
-        Self { rules: service.map(|service| service.0.rules.clone()), allowed: Box::default() }
+        Self {
+            settings: service.map(|service| service.0.settings.clone()),
+            allowed: Box::default(),
+        }
     }
 
-    /// Queries the service for each namespace.
-    ///
     /// # Errors
     /// Too many checks are in flight.
     pub async fn query(
         service: &ExtAuthz,
         caller: &Rc<Principal>,
-        (from, via): (IpAddr, Protocol),
+        (from, protocol): (IpAddr, Protocol),
         actions: &[Action],
     ) -> Result<Self, Denial> {
-        let rules = service.0.rules.clone();
+        let rules = service.0.settings.clone();
         let mut allowed = vec![[false; 2]; rules.namespaces.len()];
         for action in actions {
             let check_for =
                 |namespace: &String| Some(AuthzCheck::for_namespace(caller, *action, namespace));
             let checks: Vec<_> = rules.namespaces.iter().map(check_for).collect();
-            let decisions = match service.check_all(&checks, from, via).await {
+            let decisions = match service.check_all(&checks, from, protocol).await {
                 Err(Denial::PolicyBusy) => return Err(Denial::PolicyBusy),
                 decisions => decisions.unwrap_or_default(),
             };
@@ -249,7 +248,7 @@ impl NamespaceAccess {
                 allowed[action_index(*action)] = decisions;
             }
         }
-        Ok(Self { rules: Some(rules), allowed: allowed.into() })
+        Ok(Self { settings: Some(rules), allowed: allowed.into() })
     }
 
     /// Whether the service allows this, or does not control it.
@@ -261,12 +260,12 @@ impl NamespaceAccess {
     }
 
     /// Whether the service allows reading in a namespace, or does not control it.
-    pub fn reads_in(&self, namespace: &str) -> bool {
+    pub fn may_read_in(&self, namespace: &str) -> bool {
         self.allows_in(Action::Read, namespace)
     }
 
     fn allows_in(&self, action: Action, namespace: &str) -> bool {
-        let position = self.rules.as_ref().and_then(|rules| rules.position(namespace));
+        let position = self.settings.as_ref().and_then(|rules| rules.position(namespace));
         let allowed = |at: usize| Some(self.allowed.get(at)?[action_index(action)]);
         position.is_none_or(|at| allowed(at).unwrap_or(false))
     }

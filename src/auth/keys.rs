@@ -28,12 +28,10 @@ impl TokenKeys {
         Self { configured, saved, ..Self::default() }
     }
 
-    /// The signer from the settings.
     pub fn configured(&self) -> Option<Arc<Signer>> {
         self.configured.load_full()
     }
 
-    /// Whether the settings contain a key.
     pub fn is_configured(&self) -> bool {
         self.configured.load().is_some()
     }
@@ -93,8 +91,8 @@ mod tests {
     #[test]
     fn saved_key_is_proposed_again() {
         assert_eq!(TokenKeys::new(None, Some(vec![3; 40])).key_to_propose(), [3; 40]);
-        let made = TokenKeys::default();
-        assert_eq!(made.key_to_propose().len(), GENERATED_KEY_BYTES);
-        assert_ne!(made.key_to_propose(), made.key_to_propose());
+        let empty = TokenKeys::default();
+        assert_eq!(empty.key_to_propose().len(), GENERATED_KEY_BYTES);
+        assert_ne!(empty.key_to_propose(), empty.key_to_propose());
     }
 }

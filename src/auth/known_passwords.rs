@@ -22,10 +22,10 @@ const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJh
 pub struct KnownPasswords(ArcSwap<Vec<Subject>>);
 
 impl KnownPasswords {
-    /// Their names. A user is left out as soon as the password has changed.
+    /// The names of these users. A user is omitted as soon as the password has changed.
     pub fn users(&self, all: &Identities) -> Vec<String> {
-        let found = self.0.load();
-        found.iter().filter(|it| !all.is_revoked(it)).map(|it| it.name.to_string()).collect()
+        let subjects = self.0.load();
+        subjects.iter().filter(|it| !all.is_revoked(it)).map(|it| it.name.to_string()).collect()
     }
 }
 
@@ -54,10 +54,10 @@ impl Checker {
                 earlier.get(subject).copied().unwrap_or_else(|| check_and_log(name, user))
             });
         }
-        let found = self.results.iter().filter(|(_, is_known)| **is_known);
-        let mut found: Vec<Subject> = found.map(|(subject, _)| subject.clone()).collect();
-        found.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        policy.known_passwords.0.store(Arc::new(found));
+        let subjects = self.results.iter().filter(|(_, is_known)| **is_known);
+        let mut subjects: Vec<Subject> = subjects.map(|(subject, _)| subject.clone()).collect();
+        subjects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        policy.known_passwords.0.store(Arc::new(subjects));
     }
 }
 

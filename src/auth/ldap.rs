@@ -24,7 +24,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 /// Prefix of LDAP users' local names, so that they cannot collide with local users.
 pub const PREFIX: &str = "LDAP_";
 
-/// Result of checking a password in the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LdapOutcome {
     Accepted,

@@ -1,15 +1,15 @@
 //! Authentication: tokens, passwords, and the [`Authenticator`] of each core that checks requests.
 //!
-//! What a user may do is decided in `nacre_shards::auth`; this module proves who the user is. Only
-//! a token or a password counts as proof, never a user agent or a server identity header.
+//! Authorization is in `nacre_shards::auth`; this crate only establishes identity. Only a token or
+//! a password counts as proof, never a user agent or a server identity header.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 pub mod authenticator;
 pub mod baselines;
+pub mod bootstrap_token;
 pub mod credentials;
 pub mod ext_authz;
-pub mod first;
 pub mod keys;
 pub mod known_passwords;
 pub mod ldap;

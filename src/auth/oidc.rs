@@ -33,7 +33,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Prefix of these users' names, so that none of them can impersonate a local user.
 pub const PREFIX: &str = "OIDC_";
 
-/// The OpenID Connect settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OidcSettings {
     /// The issuer URL, without a trailing slash.
@@ -68,13 +67,12 @@ pub struct OidcSettings {
 /// The provider's settings and metadata, shared by all cores.
 #[derive(Debug)]
 pub struct Oidc {
-    pub rules: OidcSettings,
+    pub settings: OidcSettings,
     metadata: ArcSwapOption<ProviderMetadata>,
     /// The earliest time at which an unknown key may trigger another fetch, `tick_ms`.
     next_fetch_ms: AtomicU64,
 }
 
-/// Why a token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenError {
     Denied(Denial),
@@ -83,10 +81,10 @@ pub enum TokenError {
 }
 
 impl Oidc {
-    pub fn new(rules: OidcSettings) -> Self {
+    pub fn new(settings: OidcSettings) -> Self {
         crypto::install();
         let next_fetch_ms = AtomicU64::new(0);
-        Self { rules, metadata: ArcSwapOption::empty(), next_fetch_ms }
+        Self { settings, metadata: ArcSwapOption::empty(), next_fetch_ms }
     }
 
     /// The provider's metadata; `None` until the first successful fetch.
@@ -95,18 +93,21 @@ impl Oidc {
     }
 
     /// Verifies a token that a program sent. Takes some 50 µs for RS256 and 100 µs for ES256.
-    ///
-    /// # Errors
-    /// The token is invalid, or its key is unknown.
     pub fn verify(&self, token: &str, now: Now) -> Result<Claims, TokenError> {
         let metadata = self.metadata.load();
         let Some(metadata) = metadata.as_ref() else {
             return Err(self.unknown_key_error(now, Denial::NoProvider));
         };
-        let found =
-            metadata.verify_token(token, &self.rules, &self.rules.audiences, now.unix_ms / 1_000);
-        match found {
-            Ok(payload) => claims::from_payload(&payload, &self.rules).map_err(TokenError::Denied),
+        let result = metadata.verify_token(
+            token,
+            &self.settings,
+            &self.settings.audiences,
+            now.unix_ms / 1_000,
+        );
+        match result {
+            Ok(payload) => {
+                claims::from_payload(&payload, &self.settings).map_err(TokenError::Denied)
+            }
             Err(TokenError::UnknownKey) => Err(self.unknown_key_error(now, Denial::Invalid)),
             Err(denied) => Err(denied),
         }

@@ -22,14 +22,13 @@ impl fmt::Debug for Password {
 const DUMMY_HASH: &str = "$2a$10$abcdefghijklmnopqrstuu5Lo0g67CiD3M4RpN1BmBb4Crp5w7dby";
 
 /// Character classes of a generated password, which has at least one of each, as in Nacos.
-const KINDS: [&[u8]; 4] =
+const CHAR_CLASSES: [&[u8]; 4] =
     [b"abcdefghijklmnopqrstuvwxyz", b"ABCDEFGHIJKLMNOPQRSTUVWXYZ", b"0123456789", b"!@#$%&"];
 const RANDOM_LENGTH: usize = 8;
 
-/// Why a new password is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PasswordError {
-    /// Nacos' text.
+    /// The message matches Nacos'.
     #[error("password is blank")]
     Blank,
     #[error("password is longer than {PASSWORD_BYTES_MAX} bytes")]
@@ -64,10 +63,10 @@ pub fn hash(password: &str) -> Option<String> {
 
 /// Whether a password matches a hash. `None` stands for an unknown user and takes the same time.
 pub fn matches(password: &str, hash: Option<&str>) -> bool {
-    let known = hash.filter(|hash| cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
-    let fits = check(password).is_ok();
-    let same = bcrypt::verify(password, known.unwrap_or(DUMMY_HASH)).unwrap_or(false);
-    same && fits && known.is_some()
+    let usable_hash = hash.filter(|hash| cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
+    let is_allowed = check(password).is_ok();
+    let is_match = bcrypt::verify(password, usable_hash.unwrap_or(DUMMY_HASH)).unwrap_or(false);
+    is_match && is_allowed && usable_hash.is_some()
 }
 
 /// The work factor of a hash that begins with `$2a$`, `$2b$` or `$2y$`.
@@ -81,9 +80,9 @@ fn cost(hash: &str) -> Option<u32> {
 pub fn random() -> Password {
     let mut rng = rand::rng();
     let pick = |kind: &&[u8], rng: &mut _| *kind.choose(rng).expect("no kind is empty");
-    let mut bytes: Vec<u8> = KINDS.iter().map(|kind| pick(kind, &mut rng)).collect();
+    let mut bytes: Vec<u8> = CHAR_CLASSES.iter().map(|kind| pick(kind, &mut rng)).collect();
     while bytes.len() < RANDOM_LENGTH {
-        let kind = KINDS.choose(&mut rng).expect("there are kinds");
+        let kind = CHAR_CLASSES.choose(&mut rng).expect("there are kinds");
         bytes.push(pick(kind, &mut rng));
     }
     bytes.shuffle(&mut rng);
@@ -145,7 +144,7 @@ mod tests {
         for _ in 0..100 {
             let Password(made) = random();
             assert_eq!(made.len(), RANDOM_LENGTH);
-            for kind in KINDS {
+            for kind in CHAR_CLASSES {
                 assert!(made.bytes().any(|byte| kind.contains(&byte)), "{made}");
             }
             assert!(!format!("{:?}", Password(made.clone())).contains(&made));

@@ -20,7 +20,6 @@ pub enum Scope {
     Console,
 }
 
-/// The authentication settings.
 #[derive(Debug, Clone, Default)]
 pub struct Policy {
     pub clients: bool,
@@ -35,7 +34,6 @@ pub struct Policy {
     pub directory: Option<LdapConfig>,
     /// The identity provider, if users come from there.
     pub oidc: Option<Arc<Oidc>>,
-    /// The external policy service, if one is configured.
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     /// The key from the settings; without one the replicated key is used.
     pub keys: Arc<TokenKeys>,
@@ -50,7 +48,6 @@ pub fn is_reserved(user: &str) -> bool {
 }
 
 impl Policy {
-    /// Whether authentication is on for this scope.
     pub const fn is_enabled_for(&self, scope: Scope) -> bool {
         match scope {
             Scope::Clients => self.clients,
@@ -59,14 +56,13 @@ impl Policy {
         }
     }
 
-    /// Whether authentication is on for any scope.
     pub const fn is_enabled(&self) -> bool {
         self.clients || self.admin || self.console
     }
 
     /// Whether local users may log in, besides those of an identity provider.
     pub fn has_local_users(&self) -> bool {
-        self.oidc.as_ref().is_none_or(|oidc| oidc.rules.local_users)
+        self.oidc.as_ref().is_none_or(|oidc| oidc.settings.local_users)
     }
 
     /// Whether a name belongs to the configured LDAP directory or identity provider.

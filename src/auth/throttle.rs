@@ -33,7 +33,7 @@ impl Failures {
         ahead <= (self.allowed - 1) * self.each_ms
     }
 
-    fn failed(&self, hash: u64, now_ms: u64) {
+    fn record_failure(&self, hash: u64, now_ms: u64) {
         let until_ms = &self.until_ms[self.slot(hash)];
         until_ms.fetch_max(now_ms, Relaxed);
         until_ms.fetch_add(self.each_ms, Relaxed);
@@ -59,7 +59,6 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Whether another attempt is allowed.
     pub fn admits(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
         self.admits_user(user, now_ms) && self.addresses.admits(self.hash(network(from)), now_ms)
     }
@@ -69,11 +68,10 @@ impl Throttle {
         self.users.admits(self.hash(user), now_ms)
     }
 
-    /// Records a failed attempt.
-    pub fn failed(&self, user: &str, from: IpAddr, now_ms: u64) {
+    pub fn record_failure(&self, user: &str, from: IpAddr, now_ms: u64) {
         let (user, from) = (self.hash(user), self.hash(network(from)));
-        self.users.failed(user, now_ms);
-        self.addresses.failed(from, now_ms);
+        self.users.record_failure(user, now_ms);
+        self.addresses.record_failure(from, now_ms);
     }
 
     fn hash(&self, key: impl Hash) -> u64 {
@@ -108,7 +106,7 @@ mod tests {
         for at in 0..600 {
             let now_ms = at * 100;
             if throttle.admits("nacos", address((at % 200) as u8), now_ms) {
-                throttle.failed("nacos", address((at % 200) as u8), now_ms);
+                throttle.record_failure("nacos", address((at % 200) as u8), now_ms);
                 tried += 1;
             }
         }
@@ -123,7 +121,7 @@ mod tests {
         for at in 0..600 {
             let user = format!("u{at}");
             if throttle.admits(&user, A, at * 100) {
-                throttle.failed(&user, A, at * 100);
+                throttle.record_failure(&user, A, at * 100);
                 tried += 1;
             }
         }

@@ -24,7 +24,7 @@ const PUBLISHED_KEYS: [&str; 6] = [
 ];
 
 /// Base64 with or without padding, for keys in settings.
-const SETTING: GeneralPurpose = GeneralPurpose::new(
+const KEY_BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new()
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
@@ -34,7 +34,7 @@ const SETTING: GeneralPurpose = GeneralPurpose::new(
 /// Whether a key from the settings, as it is or encoded once more, is publicly known.
 pub fn is_published(text: &str) -> bool {
     let text = text.trim();
-    let decoded = SETTING.decode(text).unwrap_or_default();
+    let decoded = KEY_BASE64.decode(text).unwrap_or_default();
     PUBLISHED_KEYS.iter().any(|known| *known == text || known.as_bytes() == decoded)
 }
 
@@ -52,15 +52,12 @@ pub enum KeyError {
 }
 
 /// Decodes a Base64 key from the settings.
-///
-/// # Errors
-/// The key is malformed or insecure.
 pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
     let text = text.trim();
     if is_published(text) {
         return Err(KeyError::Published);
     }
-    let key = SETTING.decode(text).map_err(|_| KeyError::NotBase64)?;
+    let key = KEY_BASE64.decode(text).map_err(|_| KeyError::NotBase64)?;
     if key.len() < KEY_BYTES_MIN {
         return Err(KeyError::TooShort);
     }
@@ -72,10 +69,10 @@ pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
 
 /// Signs and verifies with one key.
 #[derive(Clone)]
-pub struct Signer(Keyed);
+pub struct Signer(KeyedMac);
 
 #[derive(Clone)]
-enum Keyed {
+enum KeyedMac {
     Hs256(Hmac<Sha256>),
     Hs384(Hmac<Sha384>),
     Hs512(Hmac<Sha512>),
@@ -87,7 +84,6 @@ impl fmt::Debug for Signer {
     }
 }
 
-/// The user of a token and its expiry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
     pub user: Subject,
@@ -151,33 +147,32 @@ impl Signer {
         let keyed = if key.len() < KEY_BYTES_MIN {
             return None;
         } else if key.len() < KEY_BYTES_HS384 {
-            Keyed::Hs256(Hmac::new_from_slice(key).ok()?)
+            KeyedMac::Hs256(Hmac::new_from_slice(key).ok()?)
         } else if key.len() < KEY_BYTES_HS512 {
-            Keyed::Hs384(Hmac::new_from_slice(key).ok()?)
+            KeyedMac::Hs384(Hmac::new_from_slice(key).ok()?)
         } else {
-            Keyed::Hs512(Hmac::new_from_slice(key).ok()?)
+            KeyedMac::Hs512(Hmac::new_from_slice(key).ok()?)
         };
         Some(Self(keyed))
     }
 
     const fn algorithm(&self) -> &'static str {
         match self.0 {
-            Keyed::Hs256(_) => "HS256",
-            Keyed::Hs384(_) => "HS384",
-            Keyed::Hs512(_) => "HS512",
+            KeyedMac::Hs256(_) => "HS256",
+            KeyedMac::Hs384(_) => "HS384",
+            KeyedMac::Hs512(_) => "HS512",
         }
     }
 
     /// `{"alg":"HS…"}`, encoded: Nacos compares these bytes.
     const fn header(&self) -> &'static str {
         match self.0 {
-            Keyed::Hs256(_) => "eyJhbGciOiJIUzI1NiJ9",
-            Keyed::Hs384(_) => "eyJhbGciOiJIUzM4NCJ9",
-            Keyed::Hs512(_) => "eyJhbGciOiJIUzUxMiJ9",
+            KeyedMac::Hs256(_) => "eyJhbGciOiJIUzI1NiJ9",
+            KeyedMac::Hs384(_) => "eyJhbGciOiJIUzM4NCJ9",
+            KeyedMac::Hs512(_) => "eyJhbGciOiJIUzUxMiJ9",
         }
     }
 
-    /// Issues a token for this user.
     pub fn issue(&self, user: &Subject, expires_s: u64) -> String {
         let nacre_cred = user.credential.map(|Fingerprint(number)| format!("{number:016x}"));
         let payload =
@@ -245,17 +240,17 @@ impl Signer {
 
     fn sign(&self, text: &[u8]) -> Vec<u8> {
         match self.0.clone() {
-            Keyed::Hs256(mac) => mac.chain_update(text).finalize().into_bytes().to_vec(),
-            Keyed::Hs384(mac) => mac.chain_update(text).finalize().into_bytes().to_vec(),
-            Keyed::Hs512(mac) => mac.chain_update(text).finalize().into_bytes().to_vec(),
+            KeyedMac::Hs256(mac) => mac.chain_update(text).finalize().into_bytes().to_vec(),
+            KeyedMac::Hs384(mac) => mac.chain_update(text).finalize().into_bytes().to_vec(),
+            KeyedMac::Hs512(mac) => mac.chain_update(text).finalize().into_bytes().to_vec(),
         }
     }
 
     fn is_valid_signature(&self, text: &[u8], signature: &[u8]) -> bool {
         match self.0.clone() {
-            Keyed::Hs256(mac) => mac.chain_update(text).verify_slice(signature),
-            Keyed::Hs384(mac) => mac.chain_update(text).verify_slice(signature),
-            Keyed::Hs512(mac) => mac.chain_update(text).verify_slice(signature),
+            KeyedMac::Hs256(mac) => mac.chain_update(text).verify_slice(signature),
+            KeyedMac::Hs384(mac) => mac.chain_update(text).verify_slice(signature),
+            KeyedMac::Hs512(mac) => mac.chain_update(text).verify_slice(signature),
         }
         .is_ok()
     }

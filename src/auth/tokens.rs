@@ -2,19 +2,19 @@
 
 use super::limits::TOKENS_PER_GENERATION_MAX;
 use super::token::Claims;
-use nacre_shards::auth::{Action, Denial, Granted, Identities, Resource};
+use nacre_shards::auth::{Action, Denial, Identities, Resource, UserPermissions};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher};
 use std::rc::Rc;
 
-type Generation = HashMap<Box<str>, Rc<VerifiedToken>, TailState>;
+type Generation = HashMap<Box<str>, Rc<VerifiedToken>, SuffixHashState>;
 
 /// A verified token: its user, and that user's permissions.
 #[derive(Debug)]
 pub struct VerifiedToken {
     pub claims: Rc<Claims>,
-    granted: RefCell<Option<Granted>>,
+    granted: RefCell<Option<UserPermissions>>,
     /// The epoch of the latest identity table in which the user was not revoked.
     valid_in: Cell<Option<u64>>,
 }
@@ -35,9 +35,6 @@ impl VerifiedToken {
 
     /// Checks a permission against the given table. Cached permissions are recomputed if the table
     /// has changed.
-    ///
-    /// # Errors
-    /// [`Denial::Forbidden`].
     pub fn decide(
         &self,
         all: &Identities,
@@ -56,40 +53,39 @@ impl VerifiedToken {
 /// cached tokens were verified, so these bytes are random. The other 180 bytes or so are only read
 /// once, by the comparison.
 #[derive(Debug, Clone)]
-struct TailState([u64; 2]);
+struct SuffixHashState([u64; 2]);
 
-struct Tail {
+struct SuffixHasher {
     keys: [u64; 2],
     hash: u64,
 }
 
-/// Number of bytes at the end that are hashed.
-const TAIL_BYTES: usize = 16;
+const SUFFIX_BYTES: usize = 16;
 
 /// An odd number with irregular bits: the golden ratio.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
-impl Default for TailState {
+impl Default for SuffixHashState {
     fn default() -> Self {
         let random = ahash::RandomState::new();
         Self([random.hash_one(0), random.hash_one(1)])
     }
 }
 
-impl BuildHasher for TailState {
-    type Hasher = Tail;
+impl BuildHasher for SuffixHashState {
+    type Hasher = SuffixHasher;
 
-    fn build_hasher(&self) -> Tail {
-        Tail { keys: self.0, hash: 0 }
+    fn build_hasher(&self) -> SuffixHasher {
+        SuffixHasher { keys: self.0, hash: 0 }
     }
 }
 
-impl Hasher for Tail {
+impl Hasher for SuffixHasher {
     fn write(&mut self, bytes: &[u8]) {
-        let (high, low) = match bytes.last_chunk::<TAIL_BYTES>() {
+        let (high, low) = match bytes.last_chunk::<SUFFIX_BYTES>() {
             Some(tail) => halves(*tail),
             None => {
-                let mut tail = [0; TAIL_BYTES];
+                let mut tail = [0; SUFFIX_BYTES];
                 tail[..bytes.len()].copy_from_slice(bytes);
                 halves(tail)
             }
@@ -114,7 +110,7 @@ fn folded_multiply(one: u64, other: u64) -> u64 {
     (product >> 64) as u64 ^ product as u64
 }
 
-fn halves(tail: [u8; TAIL_BYTES]) -> (u64, u64) {
+fn halves(tail: [u8; SUFFIX_BYTES]) -> (u64, u64) {
     let both = u128::from_le_bytes(tail);
     ((both >> 64) as u64, both as u64)
 }
@@ -208,13 +204,13 @@ mod tests {
     #[test]
     fn suffix_hashes_are_well_distributed_for_any_keys() {
         for _ in 0..300 {
-            let keys = TailState::default();
+            let keys = SuffixHashState::default();
             let low = |number: u32| keys.hash_one(format!("{number:040}").as_str()) % 1_024;
             let places: std::collections::HashSet<u64> = (0..1_024).map(low).collect();
             // 1,024 random values fill 647 of 1,024 buckets on average, and rarely less than 610.
             assert!(places.len() > 580, "{} places with {keys:?}", places.len());
         }
-        let (one, two) = (TailState::default(), TailState::default());
+        let (one, two) = (SuffixHashState::default(), SuffixHashState::default());
         assert_ne!(one.hash_one("0123456789abcdef"), two.hash_one("0123456789abcdef"));
     }
 }

@@ -8,7 +8,7 @@ use super::ldap::{Directory, LdapOutcome};
 use super::limits::{
     DIRECTORY_LOGINS_MAX, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX, PROVIDER_TIMEOUT_MS, SAME_BURST_MS,
 };
-use super::oidc::client::{Client, Exchange};
+use super::oidc::client::{Client, CodeGrant};
 use super::password::{self, Password};
 use super::throttle::Throttle;
 use super::token::Claims;
@@ -22,7 +22,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-/// Jobs that can be unfinished: those in both queues, and those in progress.
+/// Maximum number of unfinished jobs: queued or in progress.
 const UNFINISHED_MAX: usize = PASSWORD_JOBS_MAX + PROVIDER_JOBS_MAX + DIRECTORY_LOGINS_MAX + 2;
 
 /// A login with a name and a password.
@@ -37,7 +37,6 @@ pub struct PasswordAttempt {
     pub now_ms: u64,
 }
 
-/// A job for a worker.
 #[derive(Debug)]
 pub enum AuthJob {
     Check(PasswordAttempt),
@@ -47,13 +46,12 @@ pub enum AuthJob {
     RefreshKeys,
     /// Finish a login at the identity provider.
     Exchange {
-        grant: Exchange,
+        grant: CodeGrant,
         from: IpAddr,
         now_ms: u64,
     },
 }
 
-/// Result of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobResult {
     Correct,
@@ -78,18 +76,18 @@ pub enum JobResult {
 struct Job {
     ticket: u64,
     work: AuthJob,
-    results: Results,
+    results: ResultSender,
 }
 
 /// Returns results to one core.
 #[derive(Debug, Clone)]
-struct Results {
+struct ResultSender {
     sender: SyncSender<(u64, JobResult)>,
     finished: Arc<AtomicUsize>,
     core_waker: Arc<CoreWaker>,
 }
 
-impl Results {
+impl ResultSender {
     fn send(&self, ticket: u64, result: JobResult) {
         // Sending fails only if the core has ended: the channel has capacity for all unfinished
         // jobs.
@@ -233,7 +231,7 @@ fn check_in_directory(
     attempt: PasswordAttempt,
     directory: &Arc<Directory>,
     throttle: &Arc<Throttle>,
-    (ticket, results): (u64, Results),
+    (ticket, results): (u64, ResultSender),
 ) {
     let thread = directory.reserve().and_then(|permit| {
         let (attempt, throttle, results) = (attempt.clone(), throttle.clone(), results.clone());
@@ -257,7 +255,7 @@ impl PasswordAttempt {
     /// otherwise an outage would allow unlimited guessing.
     fn finish(&self, result: JobResult, throttle: &Throttle) -> JobResult {
         if result == JobResult::Wrong || result == JobResult::Unreachable && self.hash.is_some() {
-            throttle.failed(&self.user, self.from, self.now_ms);
+            throttle.record_failure(&self.user, self.from, self.now_ms);
         }
         result
     }
@@ -271,12 +269,8 @@ pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, 
                 provider.refresh_unless_recent();
                 results.send(ticket, JobResult::KeysRefreshed);
             }
-            Some(Job {
-                ticket,
-                work: AuthJob::Exchange { grant: brought, from, now_ms },
-                results,
-            }) => {
-                let outcome = exchange(&brought, (from, now_ms), throttle, &mut provider);
+            Some(Job { ticket, work: AuthJob::Exchange { grant, from, now_ms }, results }) => {
+                let outcome = exchange(&grant, (from, now_ms), throttle, &mut provider);
                 results.send(ticket, JobResult::Exchanged(outcome));
             }
             _ => {}
@@ -287,7 +281,7 @@ pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, 
 
 /// Authorization codes are throttled like passwords, since each costs a request to the provider.
 fn exchange(
-    grant: &Exchange,
+    grant: &CodeGrant,
     (from, now_ms): (IpAddr, u64),
     throttle: &Throttle,
     provider: &mut Client,
@@ -303,7 +297,7 @@ fn exchange(
     let outcome = provider.exchange(grant);
     // An outage must not throttle the local logins from this address.
     if outcome.as_ref().is_err_and(|denial| *denial != Denial::NoProvider) {
-        throttle.failed(&user, from, now_ms);
+        throttle.record_failure(&user, from, now_ms);
     }
     outcome
 }
@@ -312,18 +306,18 @@ fn exchange(
 #[derive(Debug)]
 pub struct PasswordClient {
     jobs: JobSender,
-    results: Results,
-    arrived: Receiver<(u64, JobResult)>,
-    taken: usize,
-    next: u64,
+    results: ResultSender,
+    receiver: Receiver<(u64, JobResult)>,
+    received_count: usize,
+    last_ticket: u64,
 }
 
 impl PasswordClient {
     /// `core_waker` wakes the core when a result has arrived.
     pub fn new(jobs: JobSender, core_waker: Arc<CoreWaker>) -> Self {
         let (sender, arrived) = sync_channel(UNFINISHED_MAX);
-        let results = Results { sender, finished: Arc::default(), core_waker };
-        Self { jobs, results, arrived, taken: 0, next: 0 }
+        let results = ResultSender { sender, finished: Arc::default(), core_waker };
+        Self { jobs, results, receiver: arrived, received_count: 0, last_ticket: 0 }
     }
 
     /// Submits a job and returns its ticket. `None`: the queue is full, or the thread has ended.
@@ -332,21 +326,20 @@ impl PasswordClient {
             AuthJob::Check(_) | AuthJob::Hash(_) => &self.jobs.passwords,
             AuthJob::RefreshKeys | AuthJob::Exchange { .. } => self.jobs.provider.as_ref()?,
         };
-        self.next += 1;
-        let job = Job { ticket: self.next, work, results: self.results.clone() };
-        queue.try_send(job).ok().map(|()| self.next)
+        self.last_ticket += 1;
+        let job = Job { ticket: self.last_ticket, work, results: self.results.clone() };
+        queue.try_send(job).ok().map(|()| self.last_ticket)
     }
 
-    /// The next result, with its ticket.
     pub fn take(&mut self) -> Option<(u64, JobResult)> {
-        let result = self.arrived.try_recv().ok()?;
-        self.taken = self.taken.wrapping_add(1);
+        let result = self.receiver.try_recv().ok()?;
+        self.received_count = self.received_count.wrapping_add(1);
         Some(result)
     }
 
     /// Whether there are no results to take.
     pub fn is_idle(&self) -> bool {
-        self.results.finished.load(Ordering::Acquire) == self.taken
+        self.results.finished.load(Ordering::Acquire) == self.received_count
     }
 }
 
@@ -396,10 +389,22 @@ mod tests {
             client.submit(AuthJob::Hash(Password(" ".into()))),
         ];
         assert!(client.is_idle());
-        let PasswordClient { jobs: counter, results, arrived, taken, next } = client;
-        drop(counter);
+        let PasswordClient {
+            jobs,
+            results,
+            receiver: arrived,
+            received_count: taken,
+            last_ticket: next,
+        } = client;
+        drop(jobs);
         run(inbox, &Arc::default(), None, Duration::from_secs(1), || {});
-        let mut client = PasswordClient { jobs: pair().0, results, arrived, taken, next };
+        let mut client = PasswordClient {
+            jobs: pair().0,
+            results,
+            receiver: arrived,
+            received_count: taken,
+            last_ticket: next,
+        };
         let expected =
             [JobResult::Correct, JobResult::Wrong, JobResult::Wrong, JobResult::Hashed(None)];
         for (ticket, expected) in tickets.into_iter().zip(expected) {
@@ -428,7 +433,7 @@ mod tests {
     fn throttling_also_applies_to_the_correct_password() {
         let throttle = Throttle::default();
         for _ in 0..super::super::limits::USER_FAILURES {
-            throttle.failed("u", IpAddr::from([192, 0, 2, 1]), 0);
+            throttle.record_failure("u", IpAddr::from([192, 0, 2, 1]), 0);
         }
         let hashed = password::hash("right").unwrap();
         let recent = &mut RecentComparisons::default();

@@ -55,9 +55,6 @@ Otherwise the command's exit code, or 128 plus the signal that ended the command
 ";
 
 /// Runs the agent until it is stopped or its child exits.
-///
-/// # Errors
-/// See [`nacre_agent::Error`].
 pub fn run(
     options: &Options,
     command: &Command,
@@ -74,9 +71,6 @@ pub fn run(
 }
 
 /// Runs a command while holding a lock.
-///
-/// # Errors
-/// See [`nacre_agent::Error`].
 pub fn lock(
     options: &lock::Options,
     command: &Command,

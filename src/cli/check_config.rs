@@ -29,7 +29,7 @@ pub fn run(
     Ok(if as_json { format!("{:#}\n", json(&settings)) } else { text(&settings, all) })
 }
 
-/// The results that depend on several keys.
+/// Values derived from several keys.
 fn summary(settings: &Settings) -> [(&'static str, String); 9] {
     let listener = |addresses: &[SocketAddr], has_tls: bool| {
         let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
@@ -40,8 +40,8 @@ fn summary(settings: &Settings) -> [(&'static str, String); 9] {
         false => parts.join(", "),
     };
     let auth = &settings.auth;
-    let guarded = [("clients", auth.clients), ("admin API", auth.admin), ("console", auth.console)];
-    let guarded = guarded.iter().filter(|(_, is_on)| *is_on).map(|(name, _)| (*name).to_owned());
+    let scopes = [("clients", auth.clients), ("admin API", auth.admin), ("console", auth.console)];
+    let scopes = scopes.iter().filter(|(_, is_on)| *is_on).map(|(name, _)| (*name).to_owned());
     let databases = settings.database.iter().flat_map(|database| &database.targets);
     let members = settings.cluster.iter().flat_map(|cluster| cluster.members.clone());
     let file = settings.file.iter().map(|path| path.display().to_string());
@@ -55,7 +55,7 @@ fn summary(settings: &Settings) -> [(&'static str, String); 9] {
             "dns",
             join_or(settings.dns_addresses().iter().map(ToString::to_string).collect(), "disabled"),
         ),
-        ("authentication", join_or(guarded.collect(), "disabled")),
+        ("authentication", join_or(scopes.collect(), "disabled")),
         ("storage", join_or(databases.map(ToString::to_string).collect(), "embedded")),
         ("cluster", join_or(members.collect(), "standalone")),
     ]

@@ -4,7 +4,7 @@ use crate::settings::keys;
 use crate::startup::version;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
-use nacre_api::local_admin::wire::ROWS;
+use nacre_api::local_admin::wire::ROWS_DEFAULT;
 use nacre_remote::args::{Connection, Remote};
 use std::path::PathBuf;
 
@@ -242,7 +242,7 @@ pub struct ListOptions {
     #[arg(long, default_value = "")]
     pub name: String,
     /// Maximum number of rows
-    #[arg(long, default_value_t = ROWS)]
+    #[arg(long, default_value_t = ROWS_DEFAULT)]
     pub limit: usize,
     /// Cursor printed by the previous page
     #[arg(long)]
@@ -373,7 +373,8 @@ impl Command {
         }
     }
 
-    /// Key, value and flag as typed. `-D` comes first, so that a dedicated flag overrides it.
+    /// The settings given as flags: key, value and flag name. `-D` comes first, so that a dedicated
+    /// flag overrides it.
     pub fn flags(&self) -> Vec<(String, String, String)> {
         let server = self.server();
         let mut flags: Vec<_> = server
@@ -418,7 +419,7 @@ fn long_help() -> String {
         help.push_str("\n      ");
         help.push_str(key.help);
         help.push_str(" (");
-        help.push_str(&key.shape.allowed());
+        help.push_str(&key.value_type.allowed());
         help.push_str(")\n");
     }
     help.push_str(SOURCES);

@@ -9,21 +9,18 @@ use nacre_runtime::process::failure::{FatalError, exit};
 use std::io;
 use std::path::{Path, PathBuf};
 
-fn settings_failure(errors: Vec<SettingError>) -> FatalError {
+fn settings_error(errors: Vec<SettingError>) -> FatalError {
     let lines: Vec<_> = errors.iter().map(SettingError::to_string).collect();
     FatalError::new(exit::SETTINGS, lines.join("\n"))
 }
 
-/// The properties file that is read from the directory `conf` if no other is given.
+/// The default properties file, in the `conf` directory.
 const DEFAULT_FILE: &str = "application.properties";
 
 /// Nacos' list of members, which is in the same directory as its properties file.
 const MEMBERS_FILE: &str = "cluster.conf";
 
 /// Reads and checks the settings of the command line, the environment and the file.
-///
-/// # Errors
-/// An invalid value, or a file that cannot be read.
 pub fn settings(
     command: &Command,
     environment: Vec<(String, String)>,
@@ -33,9 +30,6 @@ pub fn settings(
 
 /// Like [`settings()`], for a node that is starting: also fetches the members from an address
 /// server.
-///
-/// # Errors
-/// As [`settings()`]; or there is no list.
 pub fn settings_to_serve(
     command: &Command,
     environment: Vec<(String, String)>,
@@ -43,7 +37,7 @@ pub fn settings_to_serve(
     let (mut sources, settings) = read(command, environment)?;
     let Some(server) = &settings.address_server else { return Ok(settings) };
     let url = server.url();
-    let (list, is_old) = address_server::members(server, &settings.data).map_err(|error| {
+    let (list, is_cached) = address_server::members(server, &settings.data).map_err(|error| {
         let text = format!(
             "failed to fetch the member list from {url}: {error}; set nacos.member.list instead"
         );
@@ -51,16 +45,16 @@ pub fn settings_to_serve(
     })?;
     let files =
         std::mem::replace(&mut sources.member_files, vec![(url.clone().into(), list.clone())]);
-    let mut settings = Settings::read(&sources).map_err(settings_failure)?;
+    let mut settings = Settings::read(&sources).map_err(settings_error)?;
     let ignored = |(path, _): &(PathBuf, _)| {
         format!("{} is ignored: the address server takes precedence", path.display())
     };
     settings.warnings.extend(files.iter().map(ignored));
-    if is_old {
+    if is_cached {
         let text = format!("{url} is unavailable; using the member list of the previous start");
         settings.warnings.push(text);
     }
-    settings.listed = Some(list);
+    settings.address_server_list = Some(list);
     Ok(settings)
 }
 
@@ -71,7 +65,7 @@ fn read(
     let mut sources =
         Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
     sources.cpu_limit = nacre_runtime::process::cores::cpu_limit();
-    let data = Settings::data_directory(&sources).map_err(settings_failure)?;
+    let data = Settings::data_directory(&sources).map_err(settings_error)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf(&sources.environment));
     let file = match &command.server().config {
@@ -80,7 +74,7 @@ fn read(
     };
     if let Some(path) = file {
         let bytes = read_bounded(&path).map_err(|error| {
-            settings_failure(vec![settings::bad_file(&path, &error.to_string())])
+            settings_error(vec![settings::file_error(&path, &error.to_string())])
         })?;
         directories.extend(path.parent().map(Path::to_owned));
         sources.file = Some((path, bytes));
@@ -97,7 +91,7 @@ fn read(
         }
         Err(failure) => Some(failure),
     };
-    let mut settings = Settings::read(&sources).map_err(settings_failure)?;
+    let mut settings = Settings::read(&sources).map_err(settings_error)?;
     if let Some(failure) = unread {
         // The file may be in the middle of a write; it is not needed if the settings list the
         // members.
@@ -128,10 +122,10 @@ pub fn data_directory(
 ) -> Result<PathBuf, FatalError> {
     let sources =
         Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
-    Settings::data_directory(&sources).map_err(settings_failure)
+    Settings::data_directory(&sources).map_err(settings_error)
 }
 
-fn absent(kind: io::ErrorKind) -> bool {
+fn is_not_found(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
@@ -147,7 +141,7 @@ fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Fat
                     return Err(FatalError::new(exit::SETTINGS, text));
                 }
             },
-            Err(error) if absent(error.kind()) => {}
+            Err(error) if is_not_found(error.kind()) => {}
             Err(error) => {
                 let text = format!("failed to read {}: {error}", path.display());
                 return Err(FatalError::new(exit::SETTINGS, text));
@@ -164,16 +158,15 @@ mod tests {
     use clap::Parser;
     use nacre_proto::properties::FILE_BYTES_MAX;
 
-    /// A temporary directory, removed when dropped.
-    struct Scratch(PathBuf);
+    struct TempDir(PathBuf);
 
-    impl Scratch {
-        fn new(name: &str) -> Scratch {
+    impl TempDir {
+        fn new(name: &str) -> TempDir {
             let name = format!("nacre-start-{}-{name}", std::process::id());
             let path = std::env::temp_dir().join(name);
             let _ = std::fs::remove_dir_all(&path);
             std::fs::create_dir_all(path.join("data/conf")).unwrap();
-            Scratch(path)
+            TempDir(path)
         }
 
         fn write(&self, path: &str, text: &str) {
@@ -188,7 +181,7 @@ mod tests {
         }
     }
 
-    impl Drop for Scratch {
+    impl Drop for TempDir {
         fn drop(&mut self) {
             let _ = std::fs::remove_dir_all(&self.0);
         }
@@ -196,7 +189,7 @@ mod tests {
 
     #[test]
     fn config_flag_overrides_the_default_file() {
-        let scratch = Scratch::new("file");
+        let scratch = TempDir::new("file");
         assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 8848);
         scratch.write("data/conf/application.properties", "server.port=1000");
         assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 1000);
@@ -209,7 +202,7 @@ mod tests {
 
     #[test]
     fn unreadable_or_oversized_file_is_an_error() {
-        let scratch = Scratch::new("unreadable");
+        let scratch = TempDir::new("unreadable");
         let failure = scratch.read(&["--config", "/does/not/exist"]).unwrap_err();
         assert_eq!(failure.exit, exit::SETTINGS);
         assert!(failure.text.contains("/does/not/exist"), "{}", failure.text);
@@ -219,7 +212,7 @@ mod tests {
 
     #[test]
     fn member_list_is_read_next_to_either_file() {
-        let scratch = Scratch::new("members");
+        let scratch = TempDir::new("members");
         scratch.write("data/conf/cluster.conf", "10.0.0.1\n10.0.0.2\n");
         let failure = scratch.read(&[]).unwrap_err();
         assert!(failure.text.contains("requires a shared secret"), "{}", failure.text);
@@ -234,7 +227,7 @@ mod tests {
 
     #[test]
     fn only_an_explicit_file_can_change_the_data_directory() {
-        let scratch = Scratch::new("moves");
+        let scratch = TempDir::new("moves");
         let text = "nacre.data=/elsewhere";
         scratch.write("data/conf/application.properties", text);
         // The flag overrides the file, so the directory does not change.

@@ -9,7 +9,6 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-/// The script that lets a shell complete the command line.
 pub fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Command::command(), "nacre", &mut script);
@@ -17,9 +16,6 @@ pub fn completions(shell: Shell) -> String {
 }
 
 /// Writes a page for the command and one for each tool.
-///
-/// # Errors
-/// A file cannot be written.
 pub fn write(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut command = Command::command().disable_help_subcommand(true);

@@ -11,7 +11,7 @@ use nacre_migrate::copy_configs::Policy;
 use nacre_migrate::http::{HttpClient, HttpError, Limits, Login};
 use nacre_migrate::import::{Import, ImportOptions};
 use nacre_migrate::parallel::JOBS_MAX;
-use nacre_migrate::side::{PUBLIC, Side};
+use nacre_migrate::side::{PUBLIC, Server};
 use nacre_migrate::source::{Archive, Source};
 use nacre_migrate::state::{StateDirectory, StateError};
 use nacre_migrate::users::TargetNode;
@@ -23,16 +23,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The default address of the new server.
 const DEFAULT_TARGET: &str = "http://127.0.0.1:8848";
 
-/// Bytes of an exported file, which is read as a whole.
+/// Maximum size of an exported file, which is read into memory.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Timeout of an import's requests. A deep page of a large table is slow in a database.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The default of `--max-deletions`.
 const DELETIONS_MAX: usize = 10;
 
 /// Tools to move from a running Nacos.
@@ -50,7 +48,7 @@ pub enum Migration {
     BridgeResolve(ResolveCommand),
 }
 
-fn jobs() -> clap::builder::RangedI64ValueParser<u16> {
+fn jobs_parser() -> clap::builder::RangedI64ValueParser<u16> {
     clap::value_parser!(u16).range(1..=JOBS_MAX as i64)
 }
 
@@ -92,7 +90,7 @@ pub struct ImportCommand {
     #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
     pub max_deletions: usize,
     /// Concurrent requests
-    #[arg(long, default_value_t = 32, value_parser = jobs())]
+    #[arg(long, default_value_t = 32, value_parser = jobs_parser())]
     pub jobs: u16,
 }
 
@@ -148,7 +146,6 @@ impl From<Conflict> for Policy {
     }
 }
 
-/// Why a migration command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -167,7 +164,6 @@ impl Error {
         Self::Command(CommandError::rejected(text))
     }
 
-    /// The command could not run.
     fn cannot_run(text: impl Into<String>) -> Self {
         Self::Command(CommandError::cannot_run(text))
     }
@@ -191,9 +187,6 @@ impl From<Error> for CommandError {
 type Environment = [(String, String)];
 
 /// Runs a tool. `data` is the data directory of a node on this machine, if there is one.
-///
-/// # Errors
-/// A server is unreachable, or a file cannot be read.
 pub fn run(
     migration: &Migration,
     data: &Path,
@@ -215,7 +208,7 @@ fn import(
     let limits = Limits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
     let namespaces =
         command.namespace.iter().flat_map(|ids| list::words_or_all(ids)).map(str::to_owned);
-    let choices = ImportOptions {
+    let options = ImportOptions {
         policy: command.conflict.into(),
         dry_run: command.dry_run,
         namespaces: namespaces.collect(),
@@ -225,41 +218,40 @@ fn import(
         deletions_max: command.max_deletions,
     };
     let source = match Path::new(&command.source).is_file() {
-        true => Source::File(file(Path::new(&command.source), &choices.namespaces)?),
+        true => Source::File(read_archive(Path::new(&command.source), &options.namespaces)?),
         false => {
             let login = command.servers.old_login(environment)?;
-            Source::Server(Side::connect(HttpClient::new(&command.source, login, limits, clock))?)
+            Source::Server(Server::connect(HttpClient::new(&command.source, login, limits, clock))?)
         }
     };
     let login = command.servers.new_login(environment)?;
-    let target = Side::connect(HttpClient::new(&command.servers.to, login, limits, clock))?;
+    let target = Server::connect(HttpClient::new(&command.servers.to, login, limits, clock))?;
     let node = TargetNode::find(data, target.http.base());
     let from = source.server().map_or("file", |side| side.http.base());
     let bases = [from, target.http.base()];
-    let state = match command.servers.state(bases, data, environment, choices.dry_run) {
+    let state = match command.servers.state(bases, data, environment, options.dry_run) {
         // A read-only container cannot store the state; the plan reports the consequences.
         Err(_) if command.servers.state.is_none() => None,
         state => Some(state?),
     };
-    let (source, target, choices, state) = (&source, &target, &choices, state.as_ref());
-    let import =
-        Import { source, target, options: choices, node, state, is_stopped: &|| false, clock };
+    let (source, target, options, state) = (&source, &target, &options, state.as_ref());
+    let import = Import { source, target, options, node, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
     print!("{}", nacre_runtime::escape::output(&import.render_plan(&plan)));
-    if plan.has_conflicts() && choices.policy == Policy::Abort {
+    if plan.has_conflicts() && options.policy == Policy::Abort {
         let text = "nothing was written: --conflict skip keeps what the new server has, --conflict \
                     overwrite replaces it\n";
         return Ok((text.to_owned(), 1));
     }
     let deletions = plan.deletions();
-    if choices.policy == Policy::Overwrite && deletions > choices.deletions_max {
+    if options.policy == Policy::Overwrite && deletions > options.deletions_max {
         let text = format!(
             "nothing was written: {deletions} items would be deleted on the new server; confirm \
              with --max-deletions {deletions}\n"
         );
         return Ok((text, 1));
     }
-    if choices.dry_run {
+    if options.dry_run {
         let text = "nothing was written: this was a dry run\n";
         return Ok((text.to_owned(), u8::from(plan.has_failures())));
     }
@@ -274,8 +266,8 @@ fn import(
     Ok((report, u8::from(!is_complete)))
 }
 
-/// Reads an exported file for the one namespace that was named.
-fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
+/// Reads an exported file into a single namespace, `public` by default.
+fn read_archive(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
     let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
     let namespace = match namespaces {
         [] => PUBLIC,

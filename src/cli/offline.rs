@@ -8,7 +8,7 @@ use crate::cli::command::{
 use crate::cli::ownership::LockedDirectory;
 use crate::cli::{check_config, load, manual, prompt, remote};
 use nacre_api::local_admin::wire::{
-    CommandError, EventSelection, Hash, Listing, MemberChange, Request, Sink, TraceTarget,
+    CommandError, EventSelection, Hash, ListRequest, MemberChange, Request, Sink, TraceTarget,
     UserChange,
 };
 use nacre_api::local_admin::{
@@ -34,13 +34,9 @@ use std::time::Duration;
 /// The output of a tool and its exit code.
 type ToolResult = Result<(String, u8), CommandError>;
 
-/// The exit code for success.
 const EXIT_OK: u8 = verify::EXIT_OK;
 
 /// Runs one tool and prints its output.
-///
-/// # Errors
-/// The node rejected the request, or neither the node nor its files could be read.
 pub fn run(
     subcommand: &Tool,
     command: &Command,
@@ -61,11 +57,11 @@ pub fn run(
             Ok((check_config::run(command, environment, *json, *all)?, EXIT_OK))
         }
         Tool::Tuning { clients, cores } => {
-            let aim = tuning::TargetLoad { clients: *clients, cores: *cores };
-            let (page, settled) = tuning::page(&tuning::HostInfo::from_host(), &aim);
-            Ok((page, u8::from(!settled)))
+            let target = tuning::TargetLoad { clients: *clients, cores: *cores };
+            let (page, is_tuned) = tuning::render_report(&tuning::HostInfo::from_host(), &target);
+            Ok((page, u8::from(!is_tuned)))
         }
-        Tool::Tls { directory, names } => certificates(directory, &words(names)),
+        Tool::Tls { directory, names } => create_certificates(directory, &split_lists(names)),
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
             let data = load::data_directory(command, environment.clone())?;
@@ -102,12 +98,12 @@ pub fn run(
 }
 
 /// The values of a repeatable flag, each of which may be a list.
-fn words(values: &[String]) -> Vec<String> {
+fn split_lists(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_all(value)).map(str::to_owned).collect()
 }
 
 /// Generates certificates, and writes them to a new directory.
-fn certificates(directory: &Path, names: &[String]) -> ToolResult {
+fn create_certificates(directory: &Path, names: &[String]) -> ToolResult {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let local = ["localhost", "127.0.0.1", "::1", name.trim()].map(str::to_owned);
     let mut all = names.to_vec();
@@ -204,7 +200,7 @@ fn run_node_command(
             Ok((render(*json, &output, || trace::text(&parts, &head)), exit))
         }
         NodeCommand::Events { namespaces, kinds, after, json } => {
-            let (namespaces, kinds) = (words(namespaces), kinds.clone());
+            let (namespaces, kinds) = (split_lists(namespaces), kinds.clone());
             watch_events(path, EventSelection { namespaces, kinds, resume: after.clone() }, *json)
         }
         NodeCommand::User { what } => run_user_command(path, what),
@@ -288,8 +284,8 @@ fn send_request(
 
 fn collect_response(path: &Path, request: &Request) -> Result<(Vec<Value>, Value), CommandError> {
     let mut parts = Vec::new();
-    let done = send_request(path, request, &mut parts)?;
-    Ok((parts, done))
+    let result = send_request(path, request, &mut parts)?;
+    Ok((parts, result))
 }
 
 /// Prints events until the node or the reader of the output ends.
@@ -302,7 +298,7 @@ fn watch_events(path: &Path, selection: EventSelection, as_json: bool) -> ToolRe
     }
 }
 
-/// Shows the store: of a running node its own report, of a stopped one the contents of its files.
+/// Shows the store's state, as reported by the running node or read from a stopped node's files.
 fn show_store(path: &Path, as_json: bool) -> ToolResult {
     let running = client::connect(path).ok().flatten();
     let Some(stream) = running else {
@@ -338,13 +334,13 @@ fn show_list(path: &Path, what: &Inspect, as_json: bool) -> ToolResult {
 
 /// Sends a request that changes something, and prints its result.
 fn send_change(path: &Path, request: &Request) -> ToolResult {
-    let (_, done) = collect_response(path, request)?;
-    Ok((format!("{}\n", done["done"].as_str().unwrap_or_default()), EXIT_OK))
+    let (_, result) = collect_response(path, request)?;
+    Ok((format!("{}\n", result["done"].as_str().unwrap_or_default()), EXIT_OK))
 }
 
-fn listing(rows: &ListOptions) -> Listing {
+fn listing(rows: &ListOptions) -> ListRequest {
     let ListOptions { namespace, name, limit, from } = rows.clone();
-    Listing { namespace, name, limit, from }
+    ListRequest { namespace, name, limit, from }
 }
 
 fn trace_target(what: &Trace) -> TraceTarget {
@@ -367,24 +363,24 @@ fn run_user_command(path: &Path, what: &User) -> ToolResult {
             return Ok((render(*json, &all, || users::text(&parts)), EXIT_OK));
         }
         User::Remove { name } => (UserChange::Remove { name: name.clone() }, None),
-        User::Admin(chosen) => {
-            let (hash, generated) = chosen_password(*chosen)?;
+        User::Admin(source) => {
+            let (hash, generated) = obtain_password(*source)?;
             (UserChange::Admin { hash }, generated)
         }
-        User::Add { name, chosen } => {
-            let (hash, generated) = chosen_password(*chosen)?;
+        User::Add { name, chosen: source } => {
+            let (hash, generated) = obtain_password(*source)?;
             (UserChange::Add { name: name.clone(), hash }, generated)
         }
-        User::Password { name, chosen } => {
-            let (hash, generated) = chosen_password(*chosen)?;
+        User::Password { name, chosen: source } => {
+            let (hash, generated) = obtain_password(*source)?;
             (UserChange::Password { name: name.clone(), hash }, generated)
         }
     };
-    let (_, done) = collect_response(path, &Request::User(change))?;
+    let (_, result) = collect_response(path, &Request::User(change))?;
     let mut text = format!(
         "{}: {}\n",
-        done["user"].as_str().unwrap_or_default(),
-        done["done"].as_str().unwrap_or_default()
+        result["user"].as_str().unwrap_or_default(),
+        result["done"].as_str().unwrap_or_default()
     );
     if let Some(Password(generated)) = generated {
         text.push_str(&format!("password: {generated}\n"));
@@ -393,18 +389,18 @@ fn run_user_command(path: &Path, what: &User) -> ToolResult {
 }
 
 /// The hash of the password to store, and the password itself if it was generated.
-fn chosen_password(chosen: PasswordSource) -> Result<(Hash, Option<Password>), CommandError> {
+fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), CommandError> {
     let read_error = |error: std::io::Error| {
         CommandError::cannot_run(format!("failed to read the password: {error}"))
     };
-    let password = match chosen.generate {
+    let password = match source.generate {
         true => password::random(),
         false => Password(prompt::password().map_err(read_error)?),
     };
     password::check(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
     let hash = password::hash(&password.0)
         .ok_or_else(|| CommandError::rejected("failed to hash the password"))?;
-    Ok((Hash(hash), chosen.generate.then_some(password)))
+    Ok((Hash(hash), source.generate.then_some(password)))
 }
 
 fn run_backup(path: &Path, directory: &Path, as_json: bool) -> ToolResult {
@@ -424,10 +420,10 @@ fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>)
 /// Reading a corrupt file can panic. The check reports that as a finding, so the panic message is
 /// suppressed.
 fn silence_check_panics() {
-    let before = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if check::reading().is_none() {
-            before(panic);
+            previous_hook(panic);
         }
     }));
 }

@@ -19,12 +19,11 @@ const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED, LOCK_FILE];
 /// The store and backups have no subdirectories.
 const DEPTH_MAX: usize = 2;
 
-/// A data directory that a command has locked. Its files are assigned before it is unlocked.
+/// A data directory that a command has locked. New files are chowned to its owner before it is
+/// unlocked.
 pub struct LockedDirectory(DataDirectory);
 
 impl LockedDirectory {
-    /// # Errors
-    /// As [`DataDirectory::open`].
     pub fn open(path: &Path) -> std::result::Result<Self, DataDirError> {
         DataDirectory::open(path).map(Self)
     }

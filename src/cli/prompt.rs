@@ -11,14 +11,12 @@ const LINE_BYTES_MAX: u64 = 1_024;
 /// The character of Ctrl-C when it does not send a signal.
 const INTERRUPT: char = '\u{3}';
 
-/// Reads a password.
-///
 /// # Errors
-/// There is no input; the two entries at a terminal differ.
+/// There is no input, or the two entries at a terminal differ.
 pub fn password() -> io::Result<String> {
     let input = io::stdin();
     if !input.is_terminal() {
-        return line();
+        return read_line();
     }
     let first = read_without_echo("Password: ")?;
     if read_without_echo("Repeat the password: ")? != first {
@@ -28,12 +26,9 @@ pub fn password() -> io::Result<String> {
 }
 
 /// Reads an existing password, so it is typed only once. `account` is shown in the prompt.
-///
-/// # Errors
-/// There is no input.
 pub fn existing_password(account: &str) -> io::Result<String> {
     if !io::stdin().is_terminal() {
-        return line();
+        return read_line();
     }
     read_without_echo(&format!("Password of {account}: "))
 }
@@ -53,7 +48,7 @@ pub fn secret_file(path: &Path) -> Result<String, String> {
     }
 }
 
-fn line() -> io::Result<String> {
+fn read_line() -> io::Result<String> {
     let mut line = String::new();
     io::stdin().lock().take(LINE_BYTES_MAX).read_line(&mut line)?;
     if line.is_empty() {
@@ -65,16 +60,16 @@ fn line() -> io::Result<String> {
 }
 
 fn read_without_echo(prompt: &str) -> io::Result<String> {
-    let before = tcgetattr(io::stdin())?;
-    let mut no_echo = before.clone();
+    let saved = tcgetattr(io::stdin())?;
+    let mut no_echo = saved.clone();
     // As in getpass(3): if Ctrl-C ended the process here, the terminal would stay without echo.
     no_echo.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     no_echo.local_modes.insert(LocalModes::ECHONL);
-    let _restored = TermiosGuard(before);
+    let _restored = TermiosGuard(saved);
     eprint!("{prompt}");
     io::stderr().flush()?;
     tcsetattr(io::stdin(), OptionalActions::Flush, &no_echo)?;
-    let typed = line()?;
+    let typed = read_line()?;
     if typed.contains(INTERRUPT) {
         return Err(io::ErrorKind::Interrupted.into());
     }

@@ -14,13 +14,9 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Time for the format check of one file.
+/// Timeout of the format check of one file.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Runs a remote command.
-///
-/// # Errors
-/// The command failed; see [`Error`].
 pub fn run(
     tool: &Remote,
     command: &Command,
@@ -38,10 +34,6 @@ pub fn is_selected(connection: &Connection, command: &Command, environment: &Env
     *connection != Connection::default() || is_set(variable::SERVER) && !is_local
 }
 
-/// Runs `nacre status --server`.
-///
-/// # Errors
-/// No server responds, or the login fails.
 pub fn status(
     connection: &Connection,
     json: bool,

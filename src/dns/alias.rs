@@ -7,16 +7,16 @@ use super::cache::NameState;
 use super::limits::{ALIAS_TARGETS_MAX, LOOKUP_TIMEOUT, TTL_MAX_S};
 use super::message::{Name, Query, Rcode};
 use super::records::{Records, Target};
-use super::response_writer::{KIND_A, KIND_AAAA, KIND_CNAME, ResponseWriter, Section};
+use super::response_writer::{ResponseWriter, Section, TYPE_A, TYPE_AAAA, TYPE_CNAME};
 use super::zone::{Label, NameKind};
-use super::zone_answers::{QNAME_AT, write_ip};
+use super::zone_answers::{QNAME_OFFSET, write_ip};
 use super::{Dns, Step, Transport};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::with_timeout;
 use std::net::IpAddr;
 
 /// Bytes of a CNAME record before its target.
-const TARGET_AT: usize = 12;
+const TARGET_OFFSET: usize = 12;
 
 pub(super) struct Alias {
     target: Target,
@@ -38,13 +38,13 @@ impl Dns {
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
     ) -> Step {
-        let at = response.len() + TARGET_AT;
+        let at = response.len() + TARGET_OFFSET;
         let mut fits =
-            response.record(Section::Answer, QNAME_AT, (KIND_CNAME, alias.ttl_s), |push| {
+            response.record(Section::Answer, QNAME_OFFSET, (TYPE_CNAME, alias.ttl_s), |push| {
                 alias.target.write(&self.settings.zone, push);
             });
-        if fits && matches!(query.kind, KIND_A | KIND_AAAA) {
-            let (is_v4, mut is_pending) = (query.kind == KIND_A, false);
+        if fits && matches!(query.kind, TYPE_A | TYPE_AAAA) {
+            let (is_v4, mut is_pending) = (query.kind == TYPE_A, false);
             let mut write =
                 |ip: &[u8], ttl_s| write_ip(&mut response, Section::Answer, at, ttl_s, ip);
             fits = match self.resolve(&alias.target) {
@@ -77,7 +77,7 @@ impl Dns {
         let Target::Host(wire) = target else { return NameKind::Invalid };
         let Some(name) = Name::from_wire(wire) else { return NameKind::Invalid };
         match self.settings.zone.classify(&name) {
-            NameKind::Service(mut service) => match self.served(&service.label) {
+            NameKind::Service(mut service) => match self.served_label(&service.label) {
                 Some(label) if !service.srv_only => {
                     service.label = label;
                     NameKind::Service(service)

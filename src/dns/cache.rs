@@ -6,7 +6,7 @@
 use super::DnsSettings;
 use super::limits::{
     ABSENT_MS, EVICTION_PROBES_MAX, FAILED_MS, IDLE_REFRESHES_MAX, INLINE_PARSE_BYTES_MAX,
-    LOG_EVERY_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
+    LOG_INTERVAL_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
 };
 use super::records::Records;
 use super::zone::Label;
@@ -66,7 +66,6 @@ struct Names {
     hand: u32,
 }
 
-/// One core's cache of names.
 pub struct NameCache {
     names: RefCell<Names>,
     settings: Arc<DnsSettings>,
@@ -87,7 +86,6 @@ impl NameCache {
         Self { names, settings, shard_client, epoch, metrics, logged_ms }
     }
 
-    /// Number of names.
     #[cfg(test)]
     pub fn len(&self) -> usize {
         self.names.borrow().entries.len()
@@ -134,7 +132,7 @@ impl NameCache {
 
     /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
     pub async fn wait_resolved(&self, label: &Label) {
-        let is_known = poll_fn(|cx| {
+        let resolved = poll_fn(|cx| {
             let mut names = self.names.borrow_mut();
             let at = names.by_key.get(label.key()).copied();
             let entry = at.map(|at| &mut names.entries[at]);
@@ -146,11 +144,11 @@ impl NameCache {
                 None => Poll::Ready(()),
             }
         });
-        with_timeout(LOOKUP_TIMEOUT, is_known).await;
+        with_timeout(LOOKUP_TIMEOUT, resolved).await;
     }
 
     /// The task of a name: looks it up, watches its service, and refreshes it until it is idle.
-    async fn maintain(&self, at: u32, label: Label) {
+    async fn maintain(&self, index: u32, label: Label) {
         // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
         loop {
@@ -158,20 +156,18 @@ impl NameCache {
                 Ok(Lookup::One(key)) => {
                     let same = last.as_ref().filter(|(same, _)| *same == key);
                     let after = same.map_or(0, |(_, revision)| *revision);
-                    match self.watch(at, &key, after).await {
+                    match self.watch(index, &key, after).await {
                         Some(revision) => {
                             last = Some((key, revision));
-                            if self.is_idle(at) {
-                                return self.evict(at);
+                            if self.is_idle(index) {
+                                return self.evict(index);
                             }
                             continue;
                         }
                         None => NameState::Failed,
                     }
                 }
-                Ok(Lookup::None { has_children: is_above }) => {
-                    NameState::Absent { has_children: is_above }
-                }
+                Ok(Lookup::None { has_children }) => NameState::Absent { has_children },
                 Ok(Lookup::Several(keys)) => {
                     self.log_collision(&keys);
                     NameState::Ambiguous
@@ -185,7 +181,7 @@ impl NameCache {
                 continue;
             }
             let ms = if is_failed { FAILED_MS } else { ABSENT_MS };
-            return self.set(at, state, self.now_ms() + ms);
+            return self.set(index, state, self.now_ms() + ms);
         }
     }
 
@@ -244,7 +240,7 @@ impl NameCache {
                 None => return Some(after),
                 Some(CallResult::View(view)) => {
                     after = view.revision;
-                    let records = read(view).await?;
+                    let records = parse_records(view).await?;
                     self.set(at, NameState::Service(records), u64::MAX);
                 }
                 Some(_) => return None,
@@ -277,7 +273,7 @@ impl NameCache {
 
     fn log_collision(&self, keys: &[ServiceKey]) {
         let (now_ms, last_ms) = (self.now_ms(), self.logged_ms.get());
-        if last_ms > 0 && now_ms < last_ms + LOG_EVERY_MS {
+        if last_ms > 0 && now_ms < last_ms + LOG_INTERVAL_MS {
             return;
         }
         self.logged_ms.set(now_ms.max(1));
@@ -325,11 +321,11 @@ impl Names {
 }
 
 /// `None` if the list cannot be parsed, which should never happen.
-async fn read(view: Arc<View>) -> Option<Records> {
+async fn parse_records(view: Arc<View>) -> Option<Records> {
     let (list, revision) = (view.body(&Filter::all()), view.revision);
     let read = match list.len() <= INLINE_PARSE_BYTES_MAX {
-        true => Records::read(&list, revision),
-        false => run_blocking(move || Records::read(&list, revision)).await,
+        true => Records::parse(&list, revision),
+        false => run_blocking(move || Records::parse(&list, revision)).await,
     };
     read.inspect_err(|error| tracing::error!(target: "nacre::dns::known", %error, "failed to parse an instance list")).ok()
 }

@@ -44,21 +44,20 @@ pub async fn resolve(
         }
     }
     dns.metrics.inc(Counter::DnsNotForwarded);
-    let Ok(query) = message::read(query) else { return 0 };
+    let Ok(query) = message::parse(query) else { return 0 };
     let length = out.len();
-    let mut answer = ResponseWriter::new(&query, out, length.min(PLAIN_BYTES_MAX));
-    answer.offers_recursion(true).reason(NO_UPSTREAM).code(Rcode::ServFail).finish()
+    let mut response = ResponseWriter::new(&query, out, length.min(PLAIN_BYTES_MAX));
+    response.recursion_available(true).reason(NO_UPSTREAM).code(Rcode::ServFail).finish()
 }
 
-/// Whether this is the response to the request.
 fn is_response_to(request: &[u8], response: &[u8]) -> bool {
-    let Ok(Query { question, .. }) = message::read(request) else { return false };
+    let Ok(Query { question, .. }) = message::parse(request) else { return false };
     let is_response = response.get(2).is_some_and(|flags| flags & 0x80 != 0);
     let echoed = response.get(12..12 + question.len());
     let is_same = echoed.is_some_and(|again| again.eq_ignore_ascii_case(question));
     // A server that cannot parse the query may omit the question.
-    let has_none = response.len() >= 12 && response[4..6] == [0, 0];
-    is_response && response[..2] == request[..2] && (is_same || has_none)
+    let has_no_question = response.len() >= 12 && response[4..6] == [0, 0];
+    is_response && response[..2] == request[..2] && (is_same || has_no_question)
 }
 
 fn check_descriptors() -> io::Result<()> {
@@ -98,11 +97,11 @@ async fn over_tcp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::Result<
     let stream = connect(to).await?;
     let mut message = (request.len() as u16).to_be_bytes().to_vec();
     message.extend_from_slice(request);
-    tcp::write(&stream, &message).await?;
+    tcp::write_all(&stream, &message).await?;
     let mut length = [0; 2];
-    tcp::read(&stream, &mut length).await?;
+    tcp::read_exact(&stream, &mut length).await?;
     let length = usize::from(u16::from_be_bytes(length));
-    tcp::read(&stream, &mut out[..length]).await?;
+    tcp::read_exact(&stream, &mut out[..length]).await?;
     match is_response_to(request, &out[..length]) {
         true => Ok(length),
         false => Err(ErrorKind::InvalidData.into()),

@@ -17,8 +17,8 @@ mod zone_answers;
 
 use ahash::RandomState;
 use cache::NameCache;
-use limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, REFUSED_PER_SECOND_MAX, WAITING_MAX};
-use message::{ParseError, Rcode, WANTS_RECURSION};
+use limits::{DATAGRAM_BYTES_MAX, DEFERRED_MAX, PLAIN_BYTES_MAX, REFUSED_PER_SECOND_MAX};
+use message::{ParseError, RECURSION_DESIRED, Rcode};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::Readiness;
@@ -26,7 +26,7 @@ use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
 use nacre_shards::health::policy::Network;
-use response_writer::{CLASS_IN, KIND_ANY, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter};
+use response_writer::{CLASS_IN, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter, TYPE_ANY};
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -35,7 +35,6 @@ use std::time::Duration;
 use zone::NameKind;
 pub use zone::{Label, Zone};
 
-/// The DNS settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DnsSettings {
     /// The listen addresses, for UDP and TCP.
@@ -67,7 +66,6 @@ impl DnsSettings {
     }
 }
 
-/// The transport of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transport {
     Udp,
@@ -86,7 +84,6 @@ pub enum Step {
     Forward(Option<usize>),
 }
 
-/// The DNS server of one core.
 pub struct Dns {
     settings: Arc<DnsSettings>,
     cache: Rc<NameCache>,
@@ -97,7 +94,6 @@ pub struct Dns {
     /// The random number generator: a secret key and a counter.
     secret: RandomState,
     random_count: Cell<u64>,
-    /// The number of deferred queries.
     deferred: Cell<usize>,
     /// The current second, and the REFUSED responses to disallowed clients in it.
     refused: Cell<(u64, u32)>,
@@ -183,7 +179,7 @@ impl Dns {
         if !is_served && transport == Transport::Udp && !self.allow_rejection() {
             return Step::Ignore;
         }
-        let query = match message::read(packet) {
+        let query = match message::parse(packet) {
             Ok(query) => query,
             Err(ParseError::Ignore) => return Step::Ignore,
             Err(ParseError::Respond(head, code, edns)) => {
@@ -195,36 +191,36 @@ impl Dns {
             Transport::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
             Transport::Tcp => out.len(),
         };
-        let mut answer = ResponseWriter::new(&query, out, bytes_max);
+        let mut response = ResponseWriter::new(&query, out, bytes_max);
         let has_upstreams = !self.settings.upstreams.is_empty();
-        answer.offers_recursion(has_upstreams);
+        response.recursion_available(has_upstreams);
         if !is_served {
             // Over UDP the response is never longer than the query, whose source may be spoofed.
             return match transport {
-                Transport::Udp => self.complete(&mut answer, Rcode::Refused),
-                Transport::Tcp => self.reject(answer, Rcode::Refused, PROHIBITED),
+                Transport::Udp => self.complete(&mut response, Rcode::Refused),
+                Transport::Tcp => self.reject(response, Rcode::Refused, PROHIBITED),
             };
         }
         if query.edns.is_some_and(|edns| edns.version > 0) {
-            return self.complete(answer.code(Rcode::BadVersion), Rcode::BadVersion);
+            return self.complete(response.code(Rcode::BadVersion), Rcode::BadVersion);
         }
         let target = self.settings.zone.classify(&query.name);
         if target == NameKind::OutsideZone {
-            if has_upstreams && query.head.flags & WANTS_RECURSION != 0 {
+            if has_upstreams && query.header.flags & RECURSION_DESIRED != 0 {
                 return Step::Forward(query.edns.map(|edns| edns.bytes_max_at));
             }
-            return self.reject(answer, Rcode::Refused, NOT_AUTHORITATIVE);
+            return self.reject(response, Rcode::Refused, NOT_AUTHORITATIVE);
         }
-        if ![CLASS_IN, KIND_ANY].contains(&query.class) {
-            return self.reject(answer, Rcode::Refused, NOT_AUTHORITATIVE);
+        if ![CLASS_IN, TYPE_ANY].contains(&query.class) {
+            return self.reject(response, Rcode::Refused, NOT_AUTHORITATIVE);
         }
-        answer.authoritative();
-        self.respond_in_zone(&query, target, answer, (transport, has_waited))
+        response.authoritative();
+        self.respond_in_zone(&query, target, response, (transport, has_waited))
     }
 
     /// A permit for a deferred query. `None` if there are too many.
     fn defer(self: &Rc<Self>) -> Option<DeferPermit> {
-        if self.deferred.get() >= WAITING_MAX {
+        if self.deferred.get() >= DEFERRED_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
             return None;
         }

@@ -16,7 +16,7 @@ pub const QUERY_BYTES_MAX: usize = 1_232;
 pub const STREAM_BYTES_MAX: usize = 65_535;
 
 /// Datagrams read before other tasks of the core may run.
-pub const DATAGRAMS_IN_A_ROW_MAX: usize = 64;
+pub const DATAGRAM_BATCH_MAX: usize = 64;
 
 /// Connections per core. Further ones are closed immediately.
 pub const CONNECTIONS_MAX: usize = 256;
@@ -35,7 +35,7 @@ pub const NAMES_MAX: usize = 4_096;
 pub const EVICTION_PROBES_MAX: usize = 64;
 
 /// Queries per core that wait for a lookup or for an upstream server. Further ones fail.
-pub const WAITING_MAX: usize = 1_024;
+pub const DEFERRED_MAX: usize = 1_024;
 
 /// The CNAME targets of one service that a query waits for. Further ones get their addresses once
 /// they are cached.
@@ -74,7 +74,7 @@ pub const TTL_MAX_S: u32 = 30;
 pub const NEGATIVE_TTL_S: u32 = 5;
 
 /// Minimum interval between log lines about name collisions, ms.
-pub const LOG_EVERY_MS: u64 = 60_000;
+pub const LOG_INTERVAL_MS: u64 = 60_000;
 
 /// Larger lists are parsed on a blocking thread, not on the core.
 pub const INLINE_PARSE_BYTES_MAX: usize = 128 * 1_024;

@@ -3,19 +3,18 @@
 /// The largest name in wire format, bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
-const HEAD_BYTES: usize = 12;
+const HEADER_BYTES: usize = 12;
 const LABEL_BYTES_MAX: u8 = 63;
-const KIND_OPT: u16 = 41;
+const TYPE_OPT: u16 = 41;
 
 /// The QR bit. Responses are never answered, so that two servers cannot form a loop.
 const RESPONSE: u16 = 0x8000;
 const OPCODE: u16 = 0x7800;
-pub const WANTS_RECURSION: u16 = 0x0100;
+pub const RECURSION_DESIRED: u16 = 0x0100;
 const CHECKING_DISABLED: u16 = 0x0010;
 /// Header bits that a response copies from the query (RFC 1035 4.1.1, RFC 4035 3).
-const ECHOED: u16 = OPCODE | WANTS_RECURSION | CHECKING_DISABLED;
+const ECHOED: u16 = OPCODE | RECURSION_DESIRED | CHECKING_DISABLED;
 
-/// Response codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rcode {
     NoError = 0,
@@ -77,7 +76,7 @@ pub struct Edns {
 /// A well-formed query with one question.
 #[derive(Debug, Clone)]
 pub struct Query<'a> {
-    pub head: Head,
+    pub header: Header,
     /// Name, type and class as they were sent: clients compare even the case of letters.
     pub question: &'a [u8],
     pub name: Name,
@@ -88,21 +87,19 @@ pub struct Query<'a> {
 
 /// The header fields that a response copies from the query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Head {
+pub struct Header {
     pub id: u16,
     pub flags: u16,
 }
 
-/// Why a message is not a valid query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParseError {
     /// Gets no response: it is not DNS, or is itself a response.
     Ignore,
     /// The error response has an OPT record if the message has one (RFC 6891 7).
-    Respond(Head, Rcode, Option<Edns>),
+    Respond(Header, Rcode, Option<Edns>),
 }
 
-/// Reads fields one after the other.
 struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -163,7 +160,7 @@ impl<'a> Reader<'a> {
         let length = self.u16()?;
         self.take(usize::from(length))?;
         let edns = Edns { bytes_max, bytes_max_at, version: ttl[1], dnssec_ok: ttl[2] & 0x80 != 0 };
-        Some((kind == KIND_OPT).then_some(edns))
+        Some((kind == TYPE_OPT).then_some(edns))
     }
 
     /// Whether the options exactly fill the data of the OPT record that was just read. Their
@@ -196,7 +193,7 @@ impl<'a> Reader<'a> {
 
 /// The first OPT record of a message that is not a valid query.
 fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
-    let mut reader = Reader { bytes, at: HEAD_BYTES };
+    let mut reader = Reader { bytes, at: HEADER_BYTES };
     for _ in 0..questions {
         reader.skip_name()?;
         reader.take(4)?;
@@ -204,8 +201,7 @@ fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
     std::iter::from_fn(|| reader.record()).flatten().next()
 }
 
-/// Reads a query.
-pub fn read(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
+pub fn parse(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     let mut reader = Reader { bytes, at: 0 };
     let mut field = || reader.u16().ok_or(ParseError::Ignore);
     let (id, flags) = (field()?, field()?);
@@ -213,8 +209,8 @@ pub fn read(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     if flags & RESPONSE != 0 {
         return Err(ParseError::Ignore);
     }
-    let head = Head { id, flags: flags & ECHOED };
-    let error = |code| ParseError::Respond(head, code, find_edns(bytes, questions));
+    let header = Header { id, flags: flags & ECHOED };
+    let error = |code| ParseError::Respond(header, code, find_edns(bytes, questions));
     if flags & OPCODE != 0 {
         return Err(error(Rcode::NotImp));
     }
@@ -224,9 +220,9 @@ pub fn read(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     else {
         return Err(error(Rcode::FormErr));
     };
-    let question = &bytes[HEAD_BYTES..reader.at];
+    let question = &bytes[HEADER_BYTES..reader.at];
     let edns = reader.edns(additional).ok_or_else(|| error(Rcode::FormErr))?;
-    Ok(Query { head, question, name, kind, class, edns })
+    Ok(Query { header, question, name, kind, class, edns })
 }
 
 #[cfg(test)]
@@ -246,8 +242,8 @@ mod tests {
 
     #[test]
     fn parses_a_query() {
-        let query = read(GOLDEN).unwrap();
-        assert_eq!(query.head, Head { id: 0x1234, flags: WANTS_RECURSION });
+        let query = parse(GOLDEN).unwrap();
+        assert_eq!(query.header, Header { id: 0x1234, flags: RECURSION_DESIRED });
         assert_eq!(query.name.wire(), b"\x06orders\x05nacos\0");
         assert_eq!(query.name.labels().collect::<Vec<_>>(), [&b"orders"[..], b"nacos"]);
         assert_eq!((query.kind, query.class), (1, 1));
@@ -259,18 +255,18 @@ mod tests {
 
     #[test]
     fn invalid_queries_get_an_error_or_are_ignored() {
-        let malformed = |bytes: &[u8]| match read(bytes) {
+        let malformed = |bytes: &[u8]| match parse(bytes) {
             Err(ParseError::Respond(_, code, _)) => code,
             other => panic!("{other:?}"),
         };
         for cut in 0..GOLDEN.len() {
-            match read(&GOLDEN[..cut]) {
-                Err(ParseError::Ignore) if cut < HEAD_BYTES => {}
-                Err(ParseError::Respond(_, Rcode::FormErr, _)) if cut >= HEAD_BYTES => {}
+            match parse(&GOLDEN[..cut]) {
+                Err(ParseError::Ignore) if cut < HEADER_BYTES => {}
+                Err(ParseError::Respond(_, Rcode::FormErr, _)) if cut >= HEADER_BYTES => {}
                 other => panic!("{cut} bytes: {other:?}"),
             }
         }
-        assert_eq!(read(&changed(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
+        assert_eq!(parse(&changed(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
         assert_eq!(malformed(&changed(2, 0x28)), Rcode::NotImp, "an update");
         for (at, byte, what) in [
             (5, 0, "no question"),
@@ -291,9 +287,9 @@ mod tests {
     #[test]
     fn edns_options_must_fill_their_record() {
         let query = |data: &[u8]| [&changed(GOLDEN.len() - 1, data.len() as u8), data].concat();
-        assert!(read(&query(b"\0\x0a\0\x01a\0\x0c\0\0")).is_ok());
+        assert!(parse(&query(b"\0\x0a\0\x01a\0\x0c\0\0")).is_ok());
         for data in [&b"\0\x0a\0\x09a"[..], b"\0\x0a\0\0a"] {
-            let error = read(&query(data)).unwrap_err();
+            let error = parse(&query(data)).unwrap_err();
             assert!(matches!(error, ParseError::Respond(_, Rcode::FormErr, Some(_))), "{error:?}");
         }
     }
@@ -306,14 +302,14 @@ mod tests {
             bytes.extend_from_slice(b"\0\0\x01\0\x01");
             bytes
         };
-        assert_eq!(read(&query(127)).unwrap().name.wire().len(), 255);
-        assert!(read(&query(128)).is_err());
+        assert_eq!(parse(&query(127)).unwrap().name.wire().len(), 255);
+        assert!(parse(&query(128)).is_err());
     }
 
     proptest! {
         #[test]
         fn fuzz_any_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
-            let _ = read(&bytes);
+            let _ = parse(&bytes);
         }
 
         #[test]
@@ -322,7 +318,7 @@ mod tests {
         ) {
             let mut bytes = GOLDEN.to_vec();
             changes.iter().for_each(|(at, byte)| bytes[*at] = *byte);
-            if let Ok(query) = read(&bytes) {
+            if let Ok(query) = parse(&bytes) {
                 prop_assert!(query.name.wire().len() <= NAME_BYTES_MAX);
                 prop_assert!(query.name.wire().ends_with(b"\0"));
             }

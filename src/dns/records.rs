@@ -15,12 +15,12 @@ pub struct Records {
     pub changed_ms: u64,
     pub v4: Weighted<[u8; 4]>,
     pub v6: Weighted<[u8; 16]>,
-    pub servers: Weighted<Server>,
+    pub servers: Weighted<SrvRecord>,
 }
 
 /// The data of an SRV record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Server {
+pub struct SrvRecord {
     pub target: Target,
     pub port: u16,
     pub weight: u16,
@@ -46,7 +46,7 @@ impl Target {
     }
 }
 
-/// Items of which one is chosen by weight.
+/// Items for weighted random selection, with their cumulative weights.
 #[derive(Debug, PartialEq)]
 pub struct Weighted<T>(Box<[(u64, T)]>);
 
@@ -112,7 +112,7 @@ struct Host<'a> {
 
 impl Records {
     /// Reads the list of a service's enabled instances.
-    pub fn read(list: &[u8], changed_ms: u64) -> Result<Self, serde_json::Error> {
+    pub fn parse(list: &[u8], changed_ms: u64) -> Result<Self, serde_json::Error> {
         let List { hosts } = serde_json::from_slice(list)?;
         let hosts: Vec<Host<'_>> =
             hosts.into_iter().filter(|host| host.healthy && host.weight > 0.0).collect();
@@ -130,7 +130,7 @@ impl Records {
             }
             let target = ip.map(Target::Address).or_else(|| host_name(&host.ip));
             if let (Some(target), Ok(port)) = (target, u16::try_from(host.port)) {
-                servers.push((u64::from(weight), Server { target, port, weight }));
+                servers.push((u64::from(weight), SrvRecord { target, port, weight }));
             }
         }
         let (v4, v6) = (Weighted::new(v4), Weighted::new(v6));
@@ -167,7 +167,7 @@ mod tests {
 
     fn read(hosts: &[String]) -> Records {
         let list = format!(r#"{{"name":"s","hosts":[{}],"lastRefTime":7}}"#, hosts.join(","));
-        Records::read(list.as_bytes(), 7).expect("a list")
+        Records::parse(list.as_bytes(), 7).expect("a list")
     }
 
     #[test]

@@ -1,27 +1,27 @@
 //! Writes responses into a given buffer (RFC 1035 4, 2308, 6891, 8914). Nothing is allocated.
 
 use super::limits::DATAGRAM_BYTES_MAX;
-use super::message::{Edns, Head, Query, Rcode};
+use super::message::{Edns, Header, Query, Rcode};
 
 const RESPONSE: u16 = 0x8000;
 const AUTHORITATIVE: u16 = 0x0400;
 const TRUNCATED: u16 = 0x0200;
-const RECURSION: u16 = 0x0080;
+const RECURSION_AVAILABLE: u16 = 0x0080;
 
-const HEAD_BYTES: usize = 12;
+const HEADER_BYTES: usize = 12;
 const OPT_BYTES: usize = 11;
-const KIND_OPT: u16 = 41;
+const TYPE_OPT: u16 = 41;
 const OPTION_ERROR: u16 = 15;
 pub const CLASS_IN: u16 = 1;
 
 /// Record types.
-pub const KIND_A: u16 = 1;
-pub const KIND_NS: u16 = 2;
-pub const KIND_CNAME: u16 = 5;
-pub const KIND_SOA: u16 = 6;
-pub const KIND_AAAA: u16 = 28;
-pub const KIND_SRV: u16 = 33;
-pub const KIND_ANY: u16 = 255;
+pub const TYPE_A: u16 = 1;
+pub const TYPE_NS: u16 = 2;
+pub const TYPE_CNAME: u16 = 5;
+pub const TYPE_SOA: u16 = 6;
+pub const TYPE_AAAA: u16 = 28;
+pub const TYPE_SRV: u16 = 33;
+pub const TYPE_ANY: u16 = 255;
 
 /// An Extended DNS Error (RFC 8914).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,6 @@ pub const NO_UPSTREAM: ExtendedError =
 pub const NOT_AUTHORITATIVE: ExtendedError =
     ExtendedError { code: 20, text: "not authoritative for this name" };
 
-/// The section of a response that a record is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Section {
     Answer = 6,
@@ -54,7 +53,6 @@ pub enum Section {
     Additional = 10,
 }
 
-/// A response that is being written.
 pub struct ResponseWriter<'a> {
     out: &'a mut [u8],
     len: usize,
@@ -70,20 +68,20 @@ impl<'a> ResponseWriter<'a> {
     /// Starts a response by copying the question. `bytes_max` is the client's limit, at most the
     /// length of `out`.
     pub fn new(query: &Query<'_>, out: &'a mut [u8], bytes_max: usize) -> Self {
-        let mut response = Self::bare(query.head, query.edns, &mut out[..bytes_max]);
-        response.out[HEAD_BYTES..][..query.question.len()].copy_from_slice(query.question);
+        let mut response = Self::bare(query.header, query.edns, &mut out[..bytes_max]);
+        response.out[HEADER_BYTES..][..query.question.len()].copy_from_slice(query.question);
         response.len += query.question.len();
         response.out[5] = 1;
         response
     }
 
     /// A response without a question, to a message that could not be parsed.
-    pub fn bare(head: Head, edns: Option<Edns>, out: &'a mut [u8]) -> Self {
-        out[..HEAD_BYTES].fill(0);
+    pub fn bare(head: Header, edns: Option<Edns>, out: &'a mut [u8]) -> Self {
+        out[..HEADER_BYTES].fill(0);
         out[..2].copy_from_slice(&head.id.to_be_bytes());
         let flags = head.flags | RESPONSE;
         let end = out.len() - if edns.is_some() { OPT_BYTES } else { 0 };
-        Self { out, len: HEAD_BYTES, end, flags, edns, code: Rcode::NoError, reason: None }
+        Self { out, len: HEADER_BYTES, end, flags, edns, code: Rcode::NoError, reason: None }
     }
 
     pub fn authoritative(&mut self) -> &mut Self {
@@ -91,8 +89,8 @@ impl<'a> ResponseWriter<'a> {
         self
     }
 
-    pub fn offers_recursion(&mut self, offers: bool) -> &mut Self {
-        self.flags |= if offers { RECURSION } else { 0 };
+    pub fn recursion_available(&mut self, is_available: bool) -> &mut Self {
+        self.flags |= if is_available { RECURSION_AVAILABLE } else { 0 };
         self
     }
 
@@ -172,7 +170,7 @@ impl<'a> ResponseWriter<'a> {
             self.count(Section::Additional);
             let start = self.len;
             self.out[start..][..OPT_BYTES].fill(0);
-            self.out[start + 1..][..2].copy_from_slice(&KIND_OPT.to_be_bytes());
+            self.out[start + 1..][..2].copy_from_slice(&TYPE_OPT.to_be_bytes());
             self.out[start + 3..][..2].copy_from_slice(&(DATAGRAM_BYTES_MAX as u16).to_be_bytes());
             self.out[start + 5] = (self.code as u16 >> 4) as u8;
             self.out[start + 7] = u8::from(edns.dnssec_ok) << 7;
@@ -184,7 +182,7 @@ impl<'a> ResponseWriter<'a> {
         self.len
     }
 
-    /// Omitted if it does not fit.
+    /// Writes the Extended DNS Error option, if it fits.
     fn write_reason(&mut self, length_at: usize) {
         let Some(ExtendedError { code, text }) = self.reason else { return };
         let bytes = 6 + text.len();
@@ -216,14 +214,14 @@ mod tests {
 
     #[test]
     fn response_has_the_expected_bytes() {
-        let query = message::read(QUERY).unwrap();
+        let query = message::parse(QUERY).unwrap();
         let mut out = [0xff; 512];
-        let mut answer = ResponseWriter::new(&query, &mut out, 512);
-        assert!(answer.record(Section::Answer, 12, (KIND_A, 7), |push| {
+        let mut response = ResponseWriter::new(&query, &mut out, 512);
+        assert!(response.record(Section::Answer, 12, (TYPE_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }));
-        answer.authoritative().reason(AMBIGUOUS);
-        let length = answer.finish();
+        response.authoritative().reason(AMBIGUOUS);
+        let length = response.finish();
         let expected = [
             &b"\x12\x34\x85\0\0\x01\0\x01\0\0\0\x01\x01s\x05nacos\0\0\x01\0\x01"[..],
             b"\xc0\x0c\0\x01\0\x01\0\0\0\x07\0\x04\x0a\0\0\x01",
@@ -234,16 +232,16 @@ mod tests {
 
     #[test]
     fn records_that_do_not_fit_are_omitted() {
-        let query = message::read(QUERY).unwrap();
+        let query = message::parse(QUERY).unwrap();
         let mut out = [0; 64];
-        let (mut answer, mut count) = (ResponseWriter::new(&query, &mut out, 64), 0);
-        while answer.record(Section::Answer, 12, (KIND_A, 7), |push| {
+        let (mut response, mut count) = (ResponseWriter::new(&query, &mut out, 64), 0);
+        while response.record(Section::Answer, 12, (TYPE_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }) {
             count += 1;
         }
-        answer.truncated().reason(AMBIGUOUS).code(Rcode::BadVersion);
-        let length = answer.finish();
+        response.truncated().reason(AMBIGUOUS).code(Rcode::BadVersion);
+        let length = response.finish();
         assert_eq!((count, length), (1, 25 + 16 + OPT_BYTES));
         assert_eq!(out[..12], *b"\x12\x34\x83\0\0\x01\0\x01\0\0\0\x01");
         assert_eq!(out[25 + 16 + 5], 1, "the high bits of the code");

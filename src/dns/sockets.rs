@@ -17,7 +17,6 @@ const BACKLOG: i32 = 128;
 /// less.
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
-/// A DNS socket could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to listen on {address} for DNS: {source}")]
 pub struct ListenError {
@@ -33,10 +32,6 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Opens the sockets for these addresses.
-    ///
-    /// # Errors
-    /// An address cannot be bound.
     pub fn open(addresses: &[SocketAddr]) -> Result<Self, ListenError> {
         let mut sockets = Self::default();
         for address in addresses {
@@ -76,9 +71,6 @@ fn log(result: io::Result<()>) {
 
 /// Fails if another program has the UDP port, which the cores' sockets might otherwise join. Other
 /// nodes are excluded by the reservation of the TCP port.
-///
-/// # Errors
-/// As `bind(2)`.
 pub fn check_udp_free(address: SocketAddr) -> io::Result<()> {
     socket(address, SocketType::DGRAM, false).map(drop)
 }

@@ -17,9 +17,6 @@ use std::time::Duration;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Accepts connections as long as the core runs. `open` counts those of all listeners.
-///
-/// # Errors
-/// The socket cannot be polled.
 pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -> io::Result<()> {
     let listener = Pollable::new(listener)?;
     loop {
@@ -47,7 +44,7 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
         let dns = Rc::clone(&dns);
         spawn(async move {
             // Errors are ignored: the client sees the connection close.
-            let _ = connection(&dns, stream, from.ip()).await;
+            let _ = serve_connection(&dns, stream, from.ip()).await;
             drop(permit);
         })
         .detach();
@@ -70,7 +67,7 @@ impl Drop for ConnectionPermit {
     }
 }
 
-async fn connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io::Result<()> {
+async fn serve_connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io::Result<()> {
     stream.set_nonblocking(true)?;
     stream.set_nodelay(true)?;
     let stream = Pollable::new(stream)?;
@@ -85,7 +82,7 @@ async fn connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io::Resul
         out.resize(2 + STREAM_BYTES_MAX, 0);
         let length = respond(dns, &query, from, &mut out[2..]).await?;
         out[..2].copy_from_slice(&(length as u16).to_be_bytes());
-        with_timeout(IO_TIMEOUT, write(&stream, &out[..2 + length]))
+        with_timeout(IO_TIMEOUT, write_all(&stream, &out[..2 + length]))
             .await
             .ok_or_else(timed_out)??;
         // An idle connection keeps no buffer.
@@ -114,30 +111,22 @@ async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> i
     }
 }
 
-/// Reads a whole message.
-///
-/// # Errors
-/// It is too long, or the other side has closed.
 pub async fn read_message(stream: &Pollable<TcpStream>, into: &mut Vec<u8>) -> io::Result<()> {
     let mut length = [0; 2];
-    read(stream, &mut length).await?;
+    read_exact(stream, &mut length).await?;
     let length = usize::from(u16::from_be_bytes(length));
     if length > QUERY_BYTES_MAX {
         return Err(ErrorKind::InvalidData.into());
     }
     into.resize(length, 0);
-    read(stream, into).await
+    read_exact(stream, into).await
 }
 
-/// Fills the buffer.
-///
-/// # Errors
-/// The other side has closed, or failed.
-pub async fn read(stream: &Pollable<TcpStream>, mut into: &mut [u8]) -> io::Result<()> {
-    while !into.is_empty() {
-        match stream.get_ref().read(into) {
+pub async fn read_exact(stream: &Pollable<TcpStream>, mut buffer: &mut [u8]) -> io::Result<()> {
+    while !buffer.is_empty() {
+        match stream.get_ref().read(buffer) {
             Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(count) => into = &mut into[count..],
+            Ok(count) => buffer = &mut buffer[count..],
             Err(error) if error.kind() == ErrorKind::WouldBlock => stream.readable().await?,
             Err(error) => return Err(error),
         }
@@ -145,11 +134,7 @@ pub async fn read(stream: &Pollable<TcpStream>, mut into: &mut [u8]) -> io::Resu
     Ok(())
 }
 
-/// Writes all bytes.
-///
-/// # Errors
-/// The other side has closed, or failed.
-pub async fn write(stream: &Pollable<TcpStream>, mut bytes: &[u8]) -> io::Result<()> {
+pub async fn write_all(stream: &Pollable<TcpStream>, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         match stream.get_ref().write(bytes) {
             Ok(count) => bytes = &bytes[count..],

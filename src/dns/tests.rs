@@ -1,7 +1,7 @@
 //! Tests complete responses of one core, with a mock shard.
 
 use super::limits::{NAMES_MAX, REFUSED_PER_SECOND_MAX};
-use super::response_writer::{KIND_A, KIND_AAAA, KIND_NS, KIND_SOA};
+use super::response_writer::{TYPE_A, TYPE_AAAA, TYPE_NS, TYPE_SOA};
 use super::*;
 use nacre_node::telemetry::health::Impairment;
 use nacre_node::telemetry::metrics::{Metrics, MetricsConfig};
@@ -59,41 +59,41 @@ fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Bo
 }
 
 /// The response code and the number of answer records.
-fn outcome(answer: &[u8]) -> (u8, u8) {
-    (answer[3] & 15, answer[7])
+fn outcome(response: &[u8]) -> (u8, u8) {
+    (response[3] & 15, response[7])
 }
 
 #[test]
 fn serves_ns_soa_and_address_records_of_the_zone() {
     let (dns, _) = dns(settings());
-    let ns = respond_udp(&dns, &query("nacos", KIND_NS), "127.0.0.1").unwrap();
+    let ns = respond_udp(&dns, &query("nacos", TYPE_NS), "127.0.0.1").unwrap();
     let head = b"\0\x07\x85\0\0\x01\0\x01\0\0\0\0\x05nacos\0\0\x02\0\x01";
     let record = b"\xc0\x0c\0\x02\0\x01\0\0\0\x1e\0\x0c\x03127\x010\x010\x011\xc0\x0c";
     assert_eq!(ns, [&head[..], record].concat());
-    let address = respond_udp(&dns, &query("127.0.0.1.nacos", KIND_A), "127.0.0.1").unwrap();
+    let address = respond_udp(&dns, &query("127.0.0.1.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert!(address.ends_with(&[0, 4, 127, 0, 0, 1]));
-    let soa = respond_udp(&dns, &query("nacos", KIND_SOA), "127.0.0.1").unwrap();
+    let soa = respond_udp(&dns, &query("nacos", TYPE_SOA), "127.0.0.1").unwrap();
     assert_eq!(outcome(&soa), (0, 1));
-    let none = respond_udp(&dns, &query("a.b.c.d.e.nacos", KIND_A), "127.0.0.1").unwrap();
+    let none = respond_udp(&dns, &query("a.b.c.d.e.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert_eq!((outcome(&none), none[9]), ((3, 0), 1), "and an SOA record");
 }
 
 #[test]
 fn disallowed_clients_get_short_rate_limited_refusals() {
     let (dns, _) = dns(settings());
-    let mut asked = query("nacos", KIND_SOA);
-    asked[11] = 1;
-    asked.extend_from_slice(b"\0\0\x29\x04\xd0\0\0\0\0\0\0");
+    let mut request = query("nacos", TYPE_SOA);
+    request[11] = 1;
+    request.extend_from_slice(b"\0\0\x29\x04\xd0\0\0\0\0\0\0");
     for (from, code) in [("10.1.2.3", 0), ("::ffff:10.1.2.3", 0), ("::1", 0), ("192.0.2.1", 5)] {
-        assert_eq!(outcome(&respond_udp(&dns, &asked, from).unwrap()).0, code, "{from}");
+        assert_eq!(outcome(&respond_udp(&dns, &request, from).unwrap()).0, code, "{from}");
     }
     let refused = (0..10 * REFUSED_PER_SECOND_MAX)
-        .filter_map(|_| respond_udp(&dns, &asked, "192.0.2.1").ok())
-        .inspect(|answer| assert!(answer.len() <= asked.len()));
+        .filter_map(|_| respond_udp(&dns, &request, "192.0.2.1").ok())
+        .inspect(|response| assert!(response.len() <= request.len()));
     // The second may change meanwhile.
     assert!((1..=3 * REFUSED_PER_SECOND_MAX as usize).contains(&refused.count()));
     assert_eq!(
-        outcome(&respond_udp(&dns, &asked, "127.0.0.1").unwrap()).0,
+        outcome(&respond_udp(&dns, &request, "127.0.0.1").unwrap()).0,
         0,
         "others are answered"
     );
@@ -104,11 +104,11 @@ fn only_listed_namespaces_are_served() {
     let served = Some(vec!["Space_1".to_owned()]);
     run(async {
         let (dns, _) = dns(DnsSettings { namespaces: served, ..settings() });
-        let asked = respond_udp(&dns, &query("a.b.space_1.nacos", KIND_A), "127.0.0.1");
+        let asked = respond_udp(&dns, &query("a.b.space_1.nacos", TYPE_A), "127.0.0.1");
         let Err(Some(label)) = asked else { panic!("{asked:?}") };
         assert_eq!(label.parts().unwrap(), ["a", "b", "Space_1"]);
         for name in ["a.b.other.nacos", "a.nacos"] {
-            let answer = respond_udp(&dns, &query(name, KIND_A), "127.0.0.1").unwrap();
+            let answer = respond_udp(&dns, &query(name, TYPE_A), "127.0.0.1").unwrap();
             assert_eq!(outcome(&answer).0, 5, "{name}");
         }
     })
@@ -120,7 +120,7 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
     readiness.impair(Impairment::IncompleteView, true);
     let dns = Rc::into_inner(dns(settings()).0).unwrap().with_readiness(readiness);
-    let response = respond_udp(&dns, &query("orders.nacos", KIND_A), "127.0.0.1").unwrap();
+    let response = respond_udp(&dns, &query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert_eq!(outcome(&response), (2, 0));
 }
 
@@ -139,13 +139,13 @@ async fn mock_shard(shard_client: ShardClient, calls: Rc<Cell<usize>>) {
 
 #[test]
 fn absent_names_are_evicted_when_the_cache_is_full() {
-    let lived = run(async {
+    let result = run(async {
         let (dns, shard_client) = dns(settings());
         let asked = Rc::new(Cell::new(0));
         let shard = spawn(mock_shard(shard_client, Rc::clone(&asked)));
         let mut last = 0;
         for number in 0..NAMES_MAX + 100 {
-            let query = query(&format!("s{number}.g.n.nacos"), KIND_AAAA);
+            let query = query(&format!("s{number}.g.n.nacos"), TYPE_AAAA);
             let asked = respond_udp(&dns, &query, "127.0.0.1");
             let Err(Some(label)) = asked else { panic!("{number}: {asked:?}") };
             if number % 64 == 0 {
@@ -157,14 +157,14 @@ fn absent_names_are_evicted_when_the_cache_is_full() {
         drop(shard);
         (last, asked.get())
     });
-    let (last, asked) = lived.unwrap();
+    let (last, asked) = result.unwrap();
     assert!(last > NAMES_MAX && asked > NAMES_MAX / 2, "{asked}");
 }
 
 proptest! {
     /// Any input gets a response that fits the buffer, or none.
     #[test]
-    fn fuzz_answers(
+    fn fuzz_responses(
         bytes in proptest::collection::vec(any::<u8>(), 0..400),
         is_dns in any::<bool>(),
     ) {

@@ -1,6 +1,6 @@
 //! Queries over UDP. Cached names are served immediately, without a task or an allocation.
 
-use super::limits::{DATAGRAM_BYTES_MAX, DATAGRAMS_IN_A_ROW_MAX, QUERY_BYTES_MAX};
+use super::limits::{DATAGRAM_BATCH_MAX, DATAGRAM_BYTES_MAX, QUERY_BYTES_MAX};
 use super::{Dns, Step, Transport, forward};
 use nacre_runtime::executor::{Pollable, spawn};
 use std::io;
@@ -8,9 +8,6 @@ use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;
 
 /// Serves queries as long as the core runs.
-///
-/// # Errors
-/// The socket cannot be polled.
 pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     let socket = Rc::new(Pollable::new(socket)?);
     // A longer query is truncated, and therefore malformed.
@@ -18,7 +15,7 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     loop {
         socket.readable().await?;
-        for _ in 0..DATAGRAMS_IN_A_ROW_MAX {
+        for _ in 0..DATAGRAM_BATCH_MAX {
             let (length, from) = match socket.get_ref().recv_from(&mut packet) {
                 Ok(received) => received,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,

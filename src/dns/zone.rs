@@ -29,10 +29,8 @@ pub struct Zone {
     defaults: [Cow<'static, [u8]>; 2],
 }
 
-/// What a name refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NameKind {
-    /// Outside the zone.
     OutsideZone,
     /// The zone itself.
     Apex,
@@ -72,7 +70,7 @@ impl Label {
             // Namespace ids are compared as they are, in lower case. The other parts keep their
             // underscores, because in a short name they may be a namespace.
             let byte = |byte: &u8| if at < 2 && *byte != b'_' { label_byte(*byte) } else { *byte };
-            part.iter().for_each(|of| label.push(byte(of)));
+            part.iter().for_each(|raw| label.push(byte(raw)));
         }
         label
     }
@@ -133,7 +131,7 @@ impl Zone {
     }
 
     /// Bytes of the name before the zone; `None` if it does not end with the zone.
-    pub fn prefix(&self, name: &Name) -> Option<usize> {
+    pub fn prefix_len(&self, name: &Name) -> Option<usize> {
         let wire = name.wire();
         let at = wire.len().checked_sub(self.wire.len())?;
         let mut start = 0;
@@ -144,7 +142,7 @@ impl Zone {
     }
 
     pub fn classify(&self, name: &Name) -> NameKind {
-        let Some(bytes) = self.prefix(name) else { return NameKind::OutsideZone };
+        let Some(bytes) = self.prefix_len(name) else { return NameKind::OutsideZone };
         let mut found: [&[u8]; 6] = [b""; 6];
         let mut count = 0;
         for label in labels(&name.wire()[..bytes]) {
@@ -254,7 +252,7 @@ mod tests {
             query.extend_from_slice(label.as_bytes());
         }
         query.extend_from_slice(b"\0\0\x01\0\x01");
-        message::read(&query).unwrap().name
+        message::parse(&query).unwrap().name
     }
 
     fn service(text: &str) -> Option<(String, bool)> {
@@ -312,7 +310,7 @@ mod tests {
     fn zone_matches_only_at_a_label_boundary() {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
         query.extend_from_slice(b"\x07a\x05nacos\0\0\x01\0\x01");
-        let name = message::read(&query).unwrap().name;
+        let name = message::parse(&query).unwrap().name;
         assert_eq!(Zone::parse("nacos").unwrap().classify(&name), NameKind::OutsideZone);
     }
 
@@ -332,7 +330,7 @@ mod tests {
                 let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
                 write_address(ip, |byte| query.push(byte));
                 query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
-                let name = message::read(&query).unwrap().name;
+                let name = message::parse(&query).unwrap().name;
                 let zone = Zone::parse("nacos").unwrap();
                 prop_assert_eq!(zone.classify(&name), NameKind::Address(ip));
             }
@@ -348,7 +346,7 @@ mod tests {
                 query.extend_from_slice(label);
             }
             query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
-            if let Ok(query) = message::read(&query)
+            if let Ok(query) = message::parse(&query)
                 && let NameKind::Service(service) = Zone::parse("nacos").unwrap().classify(&query.name)
             {
                 let _ = service.label.parts();

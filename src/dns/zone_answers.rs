@@ -3,10 +3,10 @@
 use super::cache::NameState;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
 use super::message::{Query, Rcode};
-use super::records::{Records, Server, Target, Weighted};
+use super::records::{Records, SrvRecord, Target, Weighted};
 use super::response_writer::{
-    AMBIGUOUS, BUSY, ExtendedError, INCOMPLETE, KIND_A, KIND_AAAA, KIND_ANY, KIND_NS, KIND_SOA,
-    KIND_SRV, NOT_READY, NOT_SERVED, ResponseWriter, Section, pointer,
+    AMBIGUOUS, BUSY, ExtendedError, INCOMPLETE, NOT_READY, NOT_SERVED, ResponseWriter, Section,
+    TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, pointer,
 };
 use super::zone::{Label, NameKind, ServiceQuery, write_address};
 use super::{Dns, Step, Transport};
@@ -15,10 +15,10 @@ use std::net::IpAddr;
 use std::ops::ControlFlow::{Break, Continue};
 
 /// The offset of the question's name in every response.
-pub(super) const QNAME_AT: usize = 12;
+pub(super) const QNAME_OFFSET: usize = 12;
 
 /// Bytes of an SRV record before its target.
-const TARGET_AT: usize = 18;
+const TARGET_OFFSET: usize = 18;
 
 /// SOA timers that only secondary servers use, seconds.
 const REFRESH_S: u32 = 60;
@@ -36,7 +36,7 @@ pub(super) fn write_ip(
     ttl_s: u32,
     ip: &[u8],
 ) -> bool {
-    let kind = if ip.len() == 4 { KIND_A } else { KIND_AAAA };
+    let kind = if ip.len() == 4 { TYPE_A } else { TYPE_AAAA };
     response.record(section, at, (kind, ttl_s), |push| push_all(push, ip))
 }
 
@@ -64,7 +64,6 @@ impl Dns {
         self.complete(response.reason(reason), code)
     }
 
-    /// Responds to a query for a name in the zone.
     pub(super) fn respond_in_zone(
         &self,
         query: &Query<'_>,
@@ -72,31 +71,43 @@ impl Dns {
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
     ) -> Step {
-        let kind = |kind| [kind, KIND_ANY].contains(&query.kind);
+        let kind = |kind| [kind, TYPE_ANY].contains(&query.kind);
         match name_kind {
             NameKind::Apex => {
-                if kind(KIND_NS) {
+                if kind(TYPE_NS) {
                     self.write_ns(query, &mut response);
                 }
-                if kind(KIND_SOA) {
+                if kind(TYPE_SOA) {
                     self.write_soa(query, &mut response, Section::Answer, TTL_MAX_S);
                 }
                 self.finish(query, response, transport, NEGATIVE_TTL_S)
             }
             NameKind::Address(ip) => {
                 match ip {
-                    IpAddr::V4(ip) if kind(KIND_A) => {
-                        write_ip(&mut response, Section::Answer, QNAME_AT, TTL_MAX_S, &ip.octets());
+                    IpAddr::V4(ip) if kind(TYPE_A) => {
+                        write_ip(
+                            &mut response,
+                            Section::Answer,
+                            QNAME_OFFSET,
+                            TTL_MAX_S,
+                            &ip.octets(),
+                        );
                     }
-                    IpAddr::V6(ip) if kind(KIND_AAAA) => {
-                        write_ip(&mut response, Section::Answer, QNAME_AT, TTL_MAX_S, &ip.octets());
+                    IpAddr::V6(ip) if kind(TYPE_AAAA) => {
+                        write_ip(
+                            &mut response,
+                            Section::Answer,
+                            QNAME_OFFSET,
+                            TTL_MAX_S,
+                            &ip.octets(),
+                        );
                     }
                     _ => {}
                 }
                 self.finish(query, response, transport, TTL_MAX_S)
             }
             NameKind::Service(service) => {
-                let Some(label) = self.served(&service.label) else {
+                let Some(label) = self.served_label(&service.label) else {
                     // Resolvers that minimise queries look up the parents of a name (RFC 8020).
                     if service.has_addresses_below || self.ends_with_namespace(&service.label) {
                         return self.finish(query, response, transport, NEGATIVE_TTL_S);
@@ -106,7 +117,7 @@ impl Dns {
                 if self.readiness.check_lists().is_err() {
                     return self.reject(response, Rcode::ServFail, INCOMPLETE);
                 }
-                let may_be_alias = !service.srv_only && query.kind != KIND_SRV;
+                let may_be_alias = !service.srv_only && query.kind != TYPE_SRV;
                 let flow = self.cache.with_state(&label, |state| match state {
                     NameState::Pending if !has_waited => Break(Step::Wait(label)),
                     NameState::Service(records)
@@ -133,7 +144,7 @@ impl Dns {
     }
 
     /// The label with the configured spelling of its namespace; `None` if that is not served.
-    pub(super) fn served(&self, label: &Label) -> Option<Label> {
+    pub(super) fn served_label(&self, label: &Label) -> Option<Label> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
         }
@@ -173,16 +184,16 @@ impl Dns {
             }
             NameState::Service(records) => {
                 let ttl_s = self.ttl_s(records);
-                let kind = if service.srv_only && query.kind != KIND_SRV { 0 } else { query.kind };
+                let kind = if service.srv_only && query.kind != TYPE_SRV { 0 } else { query.kind };
                 let all_fit = match kind {
-                    KIND_A => self.write_ips(&mut response, &records.v4, ttl_s),
-                    KIND_AAAA => self.write_ips(&mut response, &records.v6, ttl_s),
-                    KIND_SRV => self.write_servers(&mut response, &records.servers, ttl_s),
+                    TYPE_A => self.write_ips(&mut response, &records.v4, ttl_s),
+                    TYPE_AAAA => self.write_ips(&mut response, &records.v6, ttl_s),
+                    TYPE_SRV => self.write_servers(&mut response, &records.servers, ttl_s),
                     // One type is enough (RFC 8482).
-                    KIND_ANY if records.v4.is_empty() => {
+                    TYPE_ANY if records.v4.is_empty() => {
                         self.write_ips(&mut response, &records.v6, ttl_s)
                     }
-                    KIND_ANY => self.write_ips(&mut response, &records.v4, ttl_s),
+                    TYPE_ANY => self.write_ips(&mut response, &records.v4, ttl_s),
                     _ => true,
                 };
                 if !all_fit && transport == Transport::Udp {
@@ -211,19 +222,20 @@ impl Dns {
         ttl_s: u32,
     ) -> bool {
         let mut ips = ips.shuffled(self.random());
-        ips.all(|ip| write_ip(response, Section::Answer, QNAME_AT, ttl_s, ip))
+        ips.all(|ip| write_ip(response, Section::Answer, QNAME_OFFSET, ttl_s, ip))
     }
 
     /// Writes SRV records, and as many of their targets' addresses as fit.
     fn write_servers(
         &self,
         response: &mut ResponseWriter<'_>,
-        servers: &Weighted<Server>,
+        servers: &Weighted<SrvRecord>,
         ttl_s: u32,
     ) -> bool {
         let (random, start) = (self.random(), response.len());
-        let fits = |Server { target, port, weight }: &Server, response: &mut ResponseWriter<'_>| {
-            response.record(Section::Answer, QNAME_AT, (KIND_SRV, ttl_s), |push| {
+        let fits = |SrvRecord { target, port, weight }: &SrvRecord,
+                    response: &mut ResponseWriter<'_>| {
+            response.record(Section::Answer, QNAME_OFFSET, (TYPE_SRV, ttl_s), |push| {
                 push_all(push, &[0, 0]);
                 push_all(push, &weight.to_be_bytes());
                 push_all(push, &port.to_be_bytes());
@@ -232,10 +244,10 @@ impl Dns {
         };
         let count = servers.shuffled(random).take_while(|server| fits(server, response)).count();
         let (mut at, mut last) = (start, None);
-        for Server { target, .. } in servers.shuffled(random).take(count) {
+        for SrvRecord { target, .. } in servers.shuffled(random).take(count) {
             let mut bytes = 0;
             target.write(&self.settings.zone, |_| bytes += 1);
-            let target_at = at + TARGET_AT;
+            let target_at = at + TARGET_OFFSET;
             let fits = match target {
                 // Compression pointers have 14 bits.
                 _ if target_at > 0x3fff => false,
@@ -278,13 +290,13 @@ impl Dns {
     }
 
     /// The offset of the zone's name in the question.
-    fn zone_at(&self, query: &Query<'_>) -> usize {
-        QNAME_AT + self.settings.zone.prefix(&query.name).unwrap_or_default()
+    fn zone_offset(&self, query: &Query<'_>) -> usize {
+        QNAME_OFFSET + self.settings.zone.prefix_len(&query.name).unwrap_or_default()
     }
 
     fn write_ns(&self, query: &Query<'_>, response: &mut ResponseWriter<'_>) {
-        let zone_at = self.zone_at(query);
-        response.record(Section::Answer, zone_at, (KIND_NS, TTL_MAX_S), |push| {
+        let zone_at = self.zone_offset(query);
+        response.record(Section::Answer, zone_at, (TYPE_NS, TTL_MAX_S), |push| {
             write_address(self.settings.own_ip, &mut *push);
             push_all(push, &pointer(zone_at));
         });
@@ -298,9 +310,9 @@ impl Dns {
         section: Section,
         ttl_s: u32,
     ) {
-        let zone_at = self.zone_at(query);
+        let zone_at = self.zone_offset(query);
         let serial = (self.epoch.unix_ms() / 1_000) as u32;
-        response.record(section, zone_at, (KIND_SOA, ttl_s), |push| {
+        response.record(section, zone_at, (TYPE_SOA, ttl_s), |push| {
             write_address(self.settings.own_ip, &mut *push);
             push_all(push, &pointer(zone_at));
             push_all(push, b"\x0ahostmaster");

@@ -10,7 +10,7 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The source of the connection settings. It is read again while the node runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Access {
+pub struct ApiAccess {
     /// `https://host:port`, without a trailing slash.
     pub server: String,
     /// `None` in a pod.
@@ -57,11 +57,8 @@ struct Context {
     user: AuthInfo,
 }
 
-impl Access {
+impl ApiAccess {
     /// Uses the pod's service account.
-    ///
-    /// # Errors
-    /// The environment is not that of a pod.
     pub fn from_pod(environment: &[(String, String)]) -> Result<Self, AccessError> {
         let variable = |name: &str| {
             let found = environment.iter().find(|(key, _)| key == name);
@@ -74,9 +71,6 @@ impl Access {
     }
 
     /// Uses the current context of a kubeconfig. The files that it names are read later.
-    ///
-    /// # Errors
-    /// The file is unreadable, invalid, or uses an unsupported option.
     pub fn from_kubeconfig(path: &Path) -> Result<Self, AccessError> {
         let server = Context::current(Kubeconfig::read_from(path)?)?.server;
         Ok(Self { server, kubeconfig: Some(path.to_owned()) })
@@ -199,7 +193,7 @@ mod tests {
         let server = |host: &str, port: &str| {
             let variables = [("KUBERNETES_SERVICE_HOST", host), ("KUBERNETES_SERVICE_PORT", port)];
             let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            Access::from_pod(&variables).map(|access| access.server)
+            ApiAccess::from_pod(&variables).map(|access| access.server)
         };
         assert_eq!(server("10.0.0.1", "6443").unwrap(), "https://10.0.0.1:6443");
         assert_eq!(server("fd00::1", "").unwrap(), "https://[fd00::1]:443");

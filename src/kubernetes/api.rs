@@ -27,7 +27,6 @@ impl Api {
         unless_not_found(self.send(collection(kind, namespace).get(name, &GetParams::default())))
     }
 
-    /// The list of the objects that match a field selector.
     pub fn list(&self, kind: Kind, namespace: &str, fields: &str) -> Result<Value> {
         self.send(collection(kind, namespace).list(&ListParams::default().fields(fields)))
     }

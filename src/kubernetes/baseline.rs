@@ -208,13 +208,13 @@ fn from_status(resource: &Configuration) -> Records {
 }
 
 fn without_old_tombstones(records: &Records) -> Vec<(ConfigId, Record)> {
-    let all = records.iter().map(|(place, record)| (place.clone(), record.clone()));
-    let (mut tombstones, mut kept): (Vec<_>, Vec<_>) = all.partition(|(_, record)| {
+    let all = records.iter().map(|(id, record)| (id.clone(), record.clone()));
+    let (mut tombstones, mut retained): (Vec<_>, Vec<_>) = all.partition(|(_, record)| {
         record.baseline.digest.is_none() && record.baseline.pending.is_none()
     });
     tombstones.sort_by_key(|(_, record)| std::cmp::Reverse(record.synced_ms));
-    kept.extend(tombstones.into_iter().take(TOMBSTONES_MAX));
-    kept
+    retained.extend(tombstones.into_iter().take(TOMBSTONES_MAX));
+    retained
 }
 
 #[cfg(test)]

@@ -24,30 +24,29 @@ const AUTHOR: &str = "kubernetes";
 /// The prefix of the groups that hold copies of values replaced or deleted in Kubernetes.
 const BACKUP_PREFIX: &str = "replaced.";
 
-pub struct Configs {
+pub struct ConfigTracker {
     tables: Arc<Tables>,
-    /// The namespaces that are tracked.
     namespaces: BTreeSet<String>,
     /// The table slots at the last scan.
-    seen: Vec<Arc<Slot>>,
+    scanned_slots: Vec<Arc<Slot>>,
     /// The MD5 of each config, by slot, namespace and ID.
-    found: BTreeMap<(u32, String, ConfigId), String>,
-    /// The namespaces that [`Configs::get`] has read since the last scan, by slot. It may have
-    /// returned a state that no scan sees, such as a config that was deleted right after its sync.
+    digests: BTreeMap<(u32, String, ConfigId), String>,
+    /// The namespaces that [`ConfigTracker::get`] has read since the last scan, by slot. It may
+    /// have returned a state that no scan sees, such as a config that was deleted right after its
+    /// sync.
     read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
 }
 
-/// A config with its content.
 #[derive(PartialEq)]
 pub struct Config {
     pub variant: Variant,
     pub content: String,
 }
 
-impl Configs {
+impl ConfigTracker {
     pub fn new(tables: Arc<Tables>, namespaces: BTreeSet<String>) -> Self {
         let read_since = RefCell::default();
-        Self { tables, namespaces, seen: Vec::new(), found: BTreeMap::new(), read_since }
+        Self { tables, namespaces, scanned_slots: Vec::new(), digests: BTreeMap::new(), read_since }
     }
 
     /// Scans for changes, and returns the namespaces that have some.
@@ -55,44 +54,43 @@ impl Configs {
         let (mut changed, mut read_since) = (BTreeSet::new(), self.read_since.take());
         for number in 0..SLOTS {
             let slot = Arc::clone(&self.tables.slot(number));
-            match self.seen.get_mut(number as usize) {
+            match self.scanned_slots.get_mut(number as usize) {
                 Some(seen) if Arc::ptr_eq(seen, &slot) => continue,
                 Some(seen) => *seen = Arc::clone(&slot),
-                None => self.seen.push(Arc::clone(&slot)),
+                None => self.scanned_slots.push(Arc::clone(&slot)),
             }
             changed.extend(read_since.remove(&number).unwrap_or_default());
-            self.read(number, &slot, &mut changed);
+            self.scan_slot(number, &slot, &mut changed);
         }
         changed
     }
 
-    fn read(&mut self, number: u32, slot: &Slot, changed: &mut BTreeSet<String>) {
-        let mut found = BTreeMap::new();
+    fn scan_slot(&mut self, number: u32, slot: &Slot, changed: &mut BTreeSet<String>) {
+        let mut digests = BTreeMap::new();
         for entry in slot.entries() {
             let ConfigName { data_id, group, namespace } = entry.key.name();
             let is_tracked = self.namespaces.contains(namespace) && object_of(group).is_some();
             if let Some(formal) = entry.formal.as_ref().filter(|_| is_tracked) {
                 let id = (group.to_owned(), data_id.to_owned());
-                found.insert((number, namespace.to_owned(), id), md5(&formal.content()));
+                digests.insert((number, namespace.to_owned(), id), md5(&formal.content()));
             }
         }
         let first = (number, String::new(), ConfigId::default());
-        let previous = self.found.range(first..).take_while(|((other, ..), _)| *other == number);
+        let previous = self.digests.range(first..).take_while(|((other, ..), _)| *other == number);
         let previous: BTreeMap<_, _> =
             previous.map(|(key, md5)| (key.clone(), md5.clone())).collect();
-        let is_new = |key: &&(u32, String, ConfigId)| previous.get(*key) != found.get(*key);
-        changed.extend(previous.keys().chain(found.keys()).filter(is_new).map(|key| key.1.clone()));
-        previous.keys().for_each(|key| _ = self.found.remove(key));
-        self.found.append(&mut found);
+        let is_new = |key: &&(u32, String, ConfigId)| previous.get(*key) != digests.get(*key);
+        changed
+            .extend(previous.keys().chain(digests.keys()).filter(is_new).map(|key| key.1.clone()));
+        previous.keys().for_each(|key| _ = self.digests.remove(key));
+        self.digests.append(&mut digests);
     }
 
-    /// The IDs of all configs in a namespace.
     pub fn ids(&self, namespace: &str) -> impl Iterator<Item = ConfigId> {
-        let matching = self.found.keys().filter(move |(_, other, _)| other == namespace);
+        let matching = self.digests.keys().filter(move |(_, other, _)| other == namespace);
         matching.map(|(.., id)| id.clone())
     }
 
-    /// The current state of one config.
     pub fn get(&self, namespace: &str, (group, data_id): &ConfigId) -> Option<Config> {
         let name = ConfigName { data_id, group, namespace };
         self.read_since.borrow_mut().entry(name.slot()).or_default().insert(namespace.to_owned());
@@ -103,7 +101,7 @@ impl Configs {
 }
 
 /// Publishes content, or deletes the config, on the condition that it is still `current`.
-pub fn write_exactly(
+pub fn conditional_write(
     namespace: &str,
     id: &ConfigId,
     content: Option<String>,
@@ -119,7 +117,7 @@ pub fn write_exactly(
         dry_run: false,
         items: vec![BatchItem { action, base_md5, request }],
     });
-    Call::Config(message::config::Call::Batch { batch, by: author() })
+    Call::Config(message::config::Call::Batch { batch, source: author() })
 }
 
 /// Publishes content unless the config exists and is no longer `current`.
@@ -127,7 +125,7 @@ pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<
     let mut request = update_request(namespace, id, content, current);
     // Any MD5 matches an absent config, and that of empty content matches no existing one.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
-    Call::Config(message::config::Call::Publish { request, by: author() })
+    Call::Config(message::config::Call::Publish { request, source: author() })
 }
 
 fn stored_md5(config: &Config) -> String {
@@ -162,14 +160,14 @@ fn update_request(
 pub fn back_up(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
     let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
     let request = publish_request(namespace, &id, content);
-    Call::Config(message::config::Call::Publish { request, by: author() })
+    Call::Config(message::config::Call::Publish { request, source: author() })
 }
 
 pub fn remove(namespace: &str, (group, data_id): &ConfigId) -> Call {
     let [data_id, group, tenant] =
         [data_id.as_str(), group, namespace].map(|part| Some(text(part)));
     let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
-    Call::Config(message::config::Call::Remove { request, by: author() })
+    Call::Config(message::config::Call::Remove { request, source: author() })
 }
 
 fn publish_request(
@@ -201,7 +199,7 @@ mod tests {
     #[test]
     fn reverted_change_is_reported_if_it_may_have_been_read() {
         let (tables, mut writer) = (Arc::new(Tables::default()), TablesWriter::default());
-        let mut configs = Configs::new(tables.clone(), ["prod".to_owned()].into());
+        let mut configs = ConfigTracker::new(tables.clone(), ["prod".to_owned()].into());
         let name = ConfigName { data_id: "a", group: "configmap.app", namespace: "prod" };
         let mut create_and_delete = || {
             let key = ConfigKey::new(name).unwrap();

@@ -42,8 +42,6 @@ pub fn object_of(group: &str) -> Option<(Kind, &str)> {
 }
 
 impl Configuration {
-    /// Validates the resource.
-    ///
     /// # Errors
     /// A message for its status.
     pub fn check(&self, namespace: &str) -> Result<(), String> {
@@ -52,16 +50,16 @@ impl Configuration {
         }
         let spec = &self.spec;
         if spec.nacos_server.namespace != namespace {
-            let wanted = &spec.nacos_server.namespace;
+            let requested = &spec.nacos_server.namespace;
             return Err(format!(
-                "nacosServer.namespace is '{wanted}', but configs of this namespace belong to \
+                "nacosServer.namespace is '{requested}', but configs of this namespace belong to \
                  '{namespace}' (nacre.kubernetes.resources)"
             ));
         }
         let policies = ["", "preferCluster", "preferServer"];
         if !policies.contains(&spec.strategy.conflict_policy.as_str()) {
-            let given = &spec.strategy.conflict_policy;
-            return Err(format!("unsupported conflictPolicy: {given}"));
+            let policy = &spec.strategy.conflict_policy;
+            return Err(format!("unsupported conflictPolicy: {policy}"));
         }
         let is_known = |kind: &str| ["ConfigMap", "Secret"].contains(&kind);
         if let Some(other) = spec.object_refs.iter().find(|reference| !is_known(&reference.kind)) {
@@ -79,7 +77,6 @@ impl Configuration {
         }
     }
 
-    /// Whether it covers this object.
     pub fn covers(&self, kind: Kind, name: &str) -> bool {
         let refs = &self.spec.object_refs;
         let is_kind = |kind_name: &str| match kind {

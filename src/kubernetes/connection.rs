@@ -1,7 +1,7 @@
 //! The path of every request to the API server: current credentials, a deadline, a size limit,
 //! `Retry-After`, and panic isolation.
 
-use super::access::Access;
+use super::access::ApiAccess;
 use super::api_error::{ApiError, with_causes};
 use super::credentials::ClientCache;
 use super::limits::{
@@ -31,7 +31,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(access: Access, epoch: Epoch) -> Self {
+    pub fn new(access: ApiAccess, epoch: Epoch) -> Self {
         let server = access.server.clone();
         let clients = Mutex::new(ClientCache::new(access, epoch));
         Self { server, epoch, clients, not_before_ms: AtomicU64::new(0) }
@@ -44,7 +44,7 @@ impl Connection {
     }
 
     /// Starts a watch. `kube`'s watcher has the timeout for its events.
-    pub async fn open(&self, request: Request<Body>) -> Result<Body, ApiError> {
+    pub async fn open_watch(&self, request: Request<Body>) -> Result<Body, ApiError> {
         self.guarded(WATCH_START_TIMEOUT, |client| self.send(client, request)).await
     }
 

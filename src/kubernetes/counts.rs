@@ -1,7 +1,7 @@
 //! Counters for the metrics.
 
 use super::problems::Problems;
-use nacre_node::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter};
+use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 
 #[derive(Debug)]
 pub struct SyncCounters {

@@ -1,6 +1,6 @@
 //! Keeps a `kube` client whose credentials are current.
 
-use super::access::Access;
+use super::access::ApiAccess;
 use super::api_error::{ApiError, with_causes};
 use super::exec_plugin::{self, Credential};
 use super::limits::{CONNECT_TIMEOUT, EXEC_RENEWAL_MS, RELOAD_INTERVAL_MS};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::fs;
 
 pub struct ClientCache {
-    access: Access,
+    access: ApiAccess,
     epoch: Epoch,
     /// The last result and its time. Concurrent requests share a failure too, so that a plugin
     /// that hangs is not run once for each of them.
@@ -28,7 +28,7 @@ pub struct ClientCache {
 }
 
 impl ClientCache {
-    pub fn new(access: Access, epoch: Epoch) -> Self {
+    pub fn new(access: ApiAccess, epoch: Epoch) -> Self {
         Self { access, epoch, loaded: None, client: None, credential: None }
     }
 

@@ -24,12 +24,13 @@ pub fn field_selector(kind: Kind) -> String {
     }
 }
 
-/// Why no object with this name can be synced.
+/// Why no object with this name can be synced. `None` if the name is valid.
 pub fn name_error(name: &str) -> Option<&'static str> {
     let is_label = |label: &str| {
-        let fits = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        let is_allowed =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         !label.is_empty()
-            && label.bytes().all(fits)
+            && label.bytes().all(is_allowed)
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
@@ -42,8 +43,11 @@ pub fn name_error(name: &str) -> Option<&'static str> {
 
 /// Whether Kubernetes accepts this key in a ConfigMap or Secret.
 pub fn is_valid_key(key: &str) -> bool {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    key.len() <= NAME_BYTES_MAX && key.bytes().all(fits) && key != "." && !key.starts_with("..")
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    key.len() <= NAME_BYTES_MAX
+        && key.bytes().all(is_allowed)
+        && key != "."
+        && !key.starts_with("..")
 }
 
 impl KeyValueObject {
@@ -85,9 +89,6 @@ pub struct DataObject {
 impl DataObject {
     /// Reads the current version. It uses a list request, because only that takes a field selector:
     /// an excluded Secret appears absent, and creating it fails.
-    ///
-    /// # Errors
-    /// The request failed.
     pub fn read(api: &Api, kind: Kind, namespace: &str, name: &str) -> Result<Self, ApiError> {
         let fields = format!("metadata.name={name},{}", field_selector(kind));
         let list = api.list(kind, namespace, fields.trim_end_matches(','))?;

@@ -13,11 +13,11 @@ impl Discovery {
         if self.parse_error.is_some() {
             return self.parse_error.clone();
         }
-        let wanted = &self.spec.nacos_server.namespace;
+        let requested = &self.spec.nacos_server.namespace;
         let namespace = namespace.unwrap_or_default();
-        if wanted != namespace {
+        if requested != namespace {
             return Some(format!(
-                "nacosServer.namespace is '{wanted}', but services of this namespace belong to \
+                "nacosServer.namespace is '{requested}', but services of this namespace belong to \
                  '{namespace}' (nacre.kubernetes.resources)"
             ));
         }

@@ -53,9 +53,9 @@ impl Credential {
 }
 
 /// Kills the plugin and its children if it is still running when dropped.
-struct Plugin(Child);
+struct PluginGuard(Child);
 
-impl Drop for Plugin {
+impl Drop for PluginGuard {
     fn drop(&mut self) {
         if matches!(self.0.try_wait(), Ok(None)) {
             let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
@@ -72,7 +72,7 @@ pub async fn run(config: &ExecConfig) -> Result<Credential, ExecError> {
     if config.interactive_mode == Some(ExecInteractiveMode::Always) {
         return Err(ExecError::Interactive);
     }
-    let mut plugin = Plugin(command(config).spawn()?);
+    let mut plugin = PluginGuard(command(config).spawn()?);
     let stdout = timeout(EXEC_TIMEOUT, output(&mut plugin.0)).await;
     let stdout = stdout.map_err(|_| ExecError::Timeout)??;
     // The parser's message could quote the token.

@@ -49,8 +49,8 @@ pub fn name(key: &ServiceKey) -> String {
     let label = label.trim_matches('-');
     // Service names must begin with a letter.
     let first = if label.starts_with(|first: char| first.is_ascii_alphabetic()) { "" } else { "s" };
-    let whole: String = first.chars().chain(label.chars()).take(LABEL_BYTES_MAX).collect();
-    whole.trim_end_matches('-').to_owned()
+    let full: String = first.chars().chain(label.chars()).take(LABEL_BYTES_MAX).collect();
+    full.trim_end_matches('-').to_owned()
 }
 
 /// Whether an instance came from Kubernetes.
@@ -63,7 +63,7 @@ pub fn is_imported(instance: &Instance) -> bool {
 /// Kubernetes rejects are left out, because it would reject the whole slice.
 pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExport {
     let mut groups: BTreeMap<(bool, u16), BTreeMap<IpAddr, String>> = BTreeMap::new();
-    for instance in instances.iter().filter(|of| of.healthy && of.enabled && of.weight > 0.0) {
+    for instance in instances.iter().filter(|it| it.healthy && it.enabled && it.weight > 0.0) {
         let metadata = |key: &str| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
         let port = u16::try_from(instance.port).ok().filter(|port| *port > 0);
         let ip = instance.ip.parse().ok().filter(is_valid_endpoint);
@@ -83,8 +83,8 @@ pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExp
             slices.insert(format!("{name}-{family}-{port}-{number}"), slice);
         }
     }
-    let of = format!("{}/{}/{}", key.namespace(), key.group(), key.service());
-    ServiceExport { source: of, port, slices }
+    let it = format!("{}/{}/{}", key.namespace(), key.group(), key.service());
+    ServiceExport { source: it, port, slices }
 }
 
 /// Makes `object` an update of the existing one. Labels, annotations and finalizers that others
@@ -248,21 +248,21 @@ mod tests {
         );
         let key = ServiceKey::new("n", DEFAULT_GROUP, "a").unwrap();
         let export = build(&key, "a", &all);
-        let shown: Vec<_> =
-            export.slices.iter().map(|(name, of)| (&**name, of.endpoints.len())).collect();
-        assert_eq!(shown, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
+        let sizes: Vec<_> =
+            export.slices.iter().map(|(name, it)| (&**name, it.endpoints.len())).collect();
+        assert_eq!(sizes, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
         assert_eq!((export.port, &*export.source), (Some(80), "n/DEFAULT_GROUP/a"));
         // The written objects match the desired state when read back.
         let service = export.service(("shop", "a"), "me");
-        let Object::Service(service) = Kind::Service.read(&service).unwrap() else { panic!() };
+        let Object::Service(service) = Kind::Service.parse(&service).unwrap() else { panic!() };
         assert!(export.matches(&service));
         for (name, slice) in &export.slices {
             let object = slice.object(&service, name, "me");
-            let Object::Slice(read) = Kind::Slice.read(&object).unwrap() else { panic!() };
+            let Object::Slice(read) = Kind::Slice.parse(&object).unwrap() else { panic!() };
             assert!(slice.matches(&read), "{object}");
         }
         let many: Vec<_> = (0..1_001)
-            .map(|of| instance(&format!("10.1.{}.{}", of / 250, of % 250), 80, &[]))
+            .map(|it| instance(&format!("10.1.{}.{}", it / 250, it % 250), 80, &[]))
             .collect();
         assert_eq!(super::build(&key, "a", &many).slices.len(), 2);
     }

@@ -11,7 +11,9 @@ use super::deletion_guard::DeletionGuard;
 use super::export::{self, SERVICE, ServiceExport};
 use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
-use super::limits::{BATCH_SERVICES_MAX, EVENTS_MAX, IDLE, SCAN_INTERVAL, SCAN_SHARE, backoff_ms};
+use super::limits::{
+    BATCH_SERVICES_MAX, EVENTS_MAX, IDLE_TIMEOUT, SCAN_INTERVAL, SCAN_SHARE, backoff_ms,
+};
 use super::objects::{Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication;
@@ -36,7 +38,6 @@ use std::time::Duration;
 /// Version conflicts are reported only after this many in a row.
 const CONFLICTS_MAX: u32 = 5;
 
-/// The state of the exporter thread.
 pub struct Exporter {
     pub api: Api,
     /// Maps nacre namespaces to the Kubernetes namespaces that receive their services.
@@ -95,10 +96,9 @@ impl From<Stopped> for ExportError {
 }
 
 impl Exporter {
-    /// Runs until the node stops.
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
-            match inbox.recv_timeout(self.wait()) {
+            match inbox.recv_timeout(self.wait_timeout()) {
                 Ok(event) => {
                     self.handle_event(event);
                     inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
@@ -106,7 +106,7 @@ impl Exporter {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.cache.is_active(&self.term) && self.work().is_err() {
+            if self.cache.is_active(&self.term) && self.reconcile_due().is_err() {
                 return;
             }
         }
@@ -119,9 +119,9 @@ impl Exporter {
         }
     }
 
-    fn wait(&self) -> Duration {
+    fn wait_timeout(&self) -> Duration {
         if !self.cache.is_active(&self.term) {
-            return IDLE;
+            return IDLE_TIMEOUT;
         }
         let now_ms = self.epoch.elapsed_ms();
         let scan_ms = self.local.next_scan_ms.unwrap_or(now_ms);
@@ -130,7 +130,7 @@ impl Exporter {
         Duration::from_millis(next_ms.saturating_sub(now_ms))
     }
 
-    fn work(&mut self) -> Result<(), Stopped> {
+    fn reconcile_due(&mut self) -> Result<(), Stopped> {
         let now_ms = self.epoch.elapsed_ms();
         if self.local.next_scan_ms.is_none_or(|at_ms| at_ms <= now_ms) {
             self.scan()?;
@@ -172,18 +172,18 @@ impl Exporter {
             self.cache.due.extend(self.local.deletions.confirm().into_iter().map(|it| (it, 0)));
         }
         let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
-        let world = &self.cache.objects;
+        let objects = &self.cache.objects;
         let is_deletion = |object: &&String| {
-            world.service(object).is_some_and(|service| self.is_owned(service))
-                && self.chosen(object).is_none()
+            objects.service(object).is_some_and(|service| self.is_owned(service))
+                && self.published_key(object).is_none()
                 && self.may_delete(object)
         };
         let deletions: BTreeSet<_> = batch.iter().filter(is_deletion).cloned().collect();
-        let published = || world.list(Kind::Service, None).map(|it| it.metadata().key());
+        let published = || objects.list(Kind::Service, None).map(|it| it.metadata().key());
         let is_source_empty = !deletions.is_empty()
             && published().nth(1).is_some()
             && published()
-                .all(|it| self.chosen(&it).is_none() && !self.local.complete.contains(&it));
+                .all(|it| self.published_key(&it).is_none() && !self.local.complete.contains(&it));
         let paused = self.local.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
@@ -197,32 +197,33 @@ impl Exporter {
 
     fn record_failure(&mut self, object: String, error: &str, is_certain: bool) {
         self.counts.not_exported.inc();
-        let (times, is_new) = self.cache.record_failure(&object, error);
-        if (is_certain || times >= CONFLICTS_MAX)
+        let (failures, is_new) = self.cache.record_failure(&object, error);
+        if (is_certain || failures >= CONFLICTS_MAX)
             && (self.local.failing.insert(object.clone()) || is_new)
         {
             tracing::warn!(target: "nacre::kubernetes::exporter", service = %object, %error, "failed to publish a service to Kubernetes");
         }
-        self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
+        self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(failures));
     }
 
     /// Finds services that were added, changed or removed since the last scan.
     fn scan(&mut self) -> Result<(), Stopped> {
-        let Some(found) = self.revisions()? else { return Ok(()) };
-        let before = std::mem::take(&mut self.local.revisions);
-        let has_changed = |(key, revision): &(&ServiceKey, &u64)| before.get(key) != Some(revision);
-        let changed = found.iter().filter(has_changed).map(|(key, _)| key);
-        for key in changed.chain(before.keys().filter(|key| !found.contains_key(key))) {
+        let Some(current) = self.revisions()? else { return Ok(()) };
+        let previous = std::mem::take(&mut self.local.revisions);
+        let has_changed =
+            |(key, revision): &(&ServiceKey, &u64)| previous.get(key) != Some(revision);
+        let changed = current.iter().filter(has_changed).map(|(key, _)| key);
+        for key in changed.chain(previous.keys().filter(|key| !current.contains_key(key))) {
             let Some(namespace) = self.namespaces.get(key.namespace()) else { continue };
             let name = format!("{namespace}/{}", export::name(key));
             let candidates = self.local.by_name.entry(name.clone()).or_default();
-            match found.contains_key(key) {
+            match current.contains_key(key) {
                 true => _ = candidates.insert(key.clone()),
                 false => _ = candidates.remove(key),
             }
             self.cache.due.insert(name, 0);
         }
-        (self.local.revisions, self.local.is_listed) = (found, true);
+        (self.local.revisions, self.local.is_listed) = (current, true);
         Ok(())
     }
 
@@ -240,19 +241,19 @@ impl Exporter {
                 let namespace = Some(namespace.clone());
                 let filter =
                     RowFilter { namespace, rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
-                let look = Box::new(Inspection::Services { from, filter });
+                let query = Box::new(Inspection::Services { from, filter });
                 let CallResult::InspectionReply(reply) =
-                    self.shards.call(Call::Inspection { core, query: look })?
+                    self.shards.call(Call::Inspection { core, query })?
                 else {
                     return Ok(None);
                 };
-                let InspectionReply::Services { rows, next: then } = *reply else {
+                let InspectionReply::Services { rows, next: next_from } = *reply else {
                     return Ok(None);
                 };
                 let listed = rows.into_iter().filter(|row| row.listed);
                 found
                     .extend(listed.map(|ServiceRow { service, revision, .. }| (service, revision)));
-                next = then;
+                next = next_from;
             }
         }
         Ok(Some(found))
@@ -276,7 +277,7 @@ impl Exporter {
 
     /// Of several services with one name, the one that is published: preferably the one that
     /// already is.
-    fn chosen(&self, object: &str) -> Option<ServiceKey> {
+    fn published_key(&self, object: &str) -> Option<ServiceKey> {
         let candidates = self.local.by_name.get(object)?;
         let existing = self.cache.objects.service(object);
         let existing = existing.and_then(|service| service.metadata.annotations.get(SERVICE));
@@ -288,7 +289,7 @@ impl Exporter {
 
     /// Reports the services that are not published because another one has their name.
     fn check_unique(&self, object: &str) -> Result<(), ExportError> {
-        let chosen = self.chosen(object);
+        let chosen = self.published_key(object);
         let all = self.local.by_name.get(object).into_iter().flatten();
         let others = all.filter(|key| Some(*key) != chosen.as_ref());
         let names: Vec<_> =
@@ -308,7 +309,7 @@ impl Exporter {
 
     fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         let (namespace, name) = object.split_once('/').unwrap_or_default();
-        let Some(key) = self.chosen(object) else { return self.delete(api, object) };
+        let Some(key) = self.published_key(object) else { return self.delete(api, object) };
         let instances = self.instances(&key)?;
         let export = export::build(&key, name, &instances);
         // A Service is created only for an endpoint. In particular, the empty service that remains

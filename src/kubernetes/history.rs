@@ -12,8 +12,8 @@ use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 
-/// Turns a deletion that the history does not record into a conflict, and marks the values that it
-/// does contain.
+/// Turns a deletion that the history does not record into a conflict, and marks the replaced values
+/// that are in the history.
 pub fn verify(
     items: &mut [PlannedKey],
     namespace: &str,
@@ -34,8 +34,8 @@ pub fn verify(
         calls.push(Call::ReadState(Box::new(page)));
         queried.push(item);
     }
-    for (item, answer) in queried.into_iter().zip(shards.call_all(calls)?) {
-        match rows(answer) {
+    for (item, reply) in queried.into_iter().zip(shards.call_all(calls)?) {
+        match rows(reply) {
             Ok(rows) => apply(item, &rows),
             Err(error) => item.action = Action::Failed(format!("cannot read the history: {error}")),
         }

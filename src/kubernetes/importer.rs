@@ -6,12 +6,14 @@ use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
 use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
-use super::limits::{BATCH_SERVICES_MAX, DRIFT_CHECK_MS, EVENTS_MAX, IDLE, STEPS_MAX, backoff_ms};
+use super::limits::{
+    BATCH_SERVICES_MAX, DRIFT_CHECK_MS, EVENTS_MAX, IDLE_TIMEOUT, STEPS_MAX, backoff_ms,
+};
 use super::objects::{Discovery, Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication::{self, ImportRules, Mark, Publication};
 use super::shard_calls::{ShardCalls, Stopped};
-use super::steps::{self, BY_CLIENTS, Step};
+use super::steps::{self, EPHEMERAL_CONFLICT, Step};
 use super::watch_event::WatchEvent;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
@@ -26,7 +28,6 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// The state of the importer thread.
 pub struct Importer {
     pub rules: ImportRules,
     pub tables: Arc<Tables>,
@@ -42,15 +43,15 @@ pub struct Importer {
     pub services_version: u64,
     /// The nacre namespaces that this process has created or found.
     pub namespaces: BTreeSet<String>,
-    /// Only services that `ServiceDiscovery` resources name.
-    pub discovered: Option<Discovered>,
+    /// If set, only the services that `ServiceDiscovery` resources select are imported.
+    pub discovery: Option<DiscoveryState>,
     pub deletions: DeletionGuard,
     /// Whether any service was reconciled in this term.
     pub has_synced: bool,
 }
 
 /// The state of the status updates of `ServiceDiscovery` resources.
-pub struct Discovered {
+pub struct DiscoveryState {
     pub api: Api,
     /// When the next update is due.
     pub report_ms: Option<u64>,
@@ -61,10 +62,9 @@ pub struct Discovered {
 }
 
 impl Importer {
-    /// Runs until the node stops.
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
-            match inbox.recv_timeout(self.wait()) {
+            match inbox.recv_timeout(self.wait_timeout()) {
                 Ok(event) => {
                     self.handle_event(event);
                     inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
@@ -74,7 +74,7 @@ impl Importer {
             }
             if self.is_active() {
                 self.queue_drifted();
-                if self.work().is_err() {
+                if self.reconcile_due().is_err() {
                     return;
                 }
                 self.report_if_due();
@@ -88,16 +88,16 @@ impl Importer {
     }
 
     /// The time until something is due.
-    fn wait(&self) -> Duration {
-        let report_ms = self.discovered.as_ref().and_then(|discovered| discovered.report_ms);
+    fn wait_timeout(&self) -> Duration {
+        let report_ms = self.discovery.as_ref().and_then(|discovered| discovered.report_ms);
         let now_ms = self.epoch.elapsed_ms();
         let next = [self.cache.next_due_ms(), report_ms, Some(now_ms + DRIFT_CHECK_MS)];
         let next = next.into_iter().flatten().min().filter(|_| self.is_active());
-        next.map_or(IDLE, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
+        next.map_or(IDLE_TIMEOUT, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
     }
 
     fn queue_report(&mut self) {
-        if let Some(discovered) = &mut self.discovered {
+        if let Some(discovered) = &mut self.discovery {
             discovered.report_ms = Some(0);
         }
     }
@@ -128,12 +128,12 @@ impl Importer {
     }
 
     fn job(&self) -> Job {
-        if self.discovered.is_some() { Job::Discovery } else { Job::Import }
+        if self.discovery.is_some() { Job::Discovery } else { Job::Import }
     }
 
     fn report_problems(&self) {
         let failed = self.cache.failures.keys().map(|object| Problem::error(Kind::Service, object));
-        let resources = self.discovered.iter().flat_map(|it| it.problems.iter().cloned());
+        let resources = self.discovery.iter().flat_map(|it| it.problems.iter().cloned());
         let problems = failed.chain(resources).chain(self.deletions.problems());
         self.counts.problems.report(self.job(), self.cache.term(), problems);
     }
@@ -182,10 +182,10 @@ impl Importer {
             let (name, description) = (id.clone(), "Imported from Kubernetes".into());
             let create =
                 config::Call::Namespace { id: id.clone(), name, description, exists: false };
-            let answer = self.shards.call(Call::Config(create))?;
-            let exists = matches!(&answer, CallResult::Proposed(Ok(Decision::Rejected(refused)))
-                if refused.code == Code::NamespaceAlreadyExist);
-            if let Some(error) = call_error(&answer, false).filter(|_| !exists) {
+            let reply = self.shards.call(Call::Config(create))?;
+            let exists = matches!(&reply, CallResult::Proposed(Ok(Decision::Rejected(rejection)))
+                if rejection.code == Code::NamespaceAlreadyExist);
+            if let Some(error) = call_error(&reply, false).filter(|_| !exists) {
                 tracing::warn!(target: "nacre::kubernetes::importer", namespace = %id, %error, "failed to create the namespace of a Kubernetes service");
                 self.namespaces.remove(&*id);
                 break;
@@ -210,7 +210,7 @@ impl Importer {
     }
 
     /// Reconciles the services that are due, concurrently and step by step.
-    fn work(&mut self) -> Result<(), Stopped> {
+    fn reconcile_due(&mut self) -> Result<(), Stopped> {
         let mut pending = self.next_batch();
         for _ in 0..STEPS_MAX {
             if pending.is_empty() {
@@ -229,7 +229,7 @@ impl Importer {
     fn step(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
         let (mut calls, mut in_flight) = (Vec::new(), Vec::new());
         for object in pending {
-            match self.next(&object) {
+            match self.next_step(&object) {
                 Step::Done => {
                     self.counts.imported.inc();
                     if self.cache.failures.remove(&object).is_some() {
@@ -252,39 +252,39 @@ impl Importer {
         let replies = self.shards.call_all(calls)?;
         let mut errors =
             replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
-        let mut left = Vec::new();
+        let mut unfinished = Vec::new();
         for (object, count) in in_flight {
             // Consumes all of this service's results, so that the next one starts at its own.
             let object_errors: Vec<_> = errors.by_ref().take(count).flatten().collect();
             match object_errors.first() {
                 Some(reason) => self.record_failure(object, reason),
-                None => left.push(object),
+                None => unfinished.push(object),
             }
         }
-        Ok(left)
+        Ok(unfinished)
     }
 
     /// The next step for a Kubernetes Service, which may have been deleted.
-    fn next(&mut self, object: &str) -> Step {
+    fn next_step(&mut self, object: &str) -> Step {
         let desired = self.publication(object);
         let desired_key = desired.as_ref().and_then(steps::key);
         let keys = self.imported.remove(object).unwrap_or_default();
         let mark = Mark { key: self.rules.mark, source: object };
-        let (mut calls, mut left) = (Vec::new(), BTreeSet::new());
+        let (mut calls, mut remaining) = (Vec::new(), BTreeSet::new());
         for key in keys.into_iter().filter(|key| Some(key) != desired_key.as_ref()) {
             let entry = self.tables.services().get(&key);
             if let Step::Calls(next) = steps::withdraw(&key, mark, entry.as_deref()) {
                 calls.extend(next);
-                left.insert(key);
+                remaining.insert(key);
             }
         }
         let step = desired.zip(desired_key.clone()).map(|(desired, key)| {
             let entry = self.tables.services().get(&key);
             steps::publish(&desired, mark, entry.as_deref())
         });
-        left.extend(desired_key);
-        if !left.is_empty() {
-            self.imported.insert(object.to_owned(), left);
+        remaining.extend(desired_key);
+        if !remaining.is_empty() {
+            self.imported.insert(object.to_owned(), remaining);
         }
         match step {
             Some(Step::Impossible(reason)) if calls.is_empty() => return Step::Impossible(reason),
@@ -296,14 +296,14 @@ impl Importer {
 
     /// The Service, if it exists and the settings or a `ServiceDiscovery` select it.
     fn selected(&self, object: &str) -> Option<&Service> {
-        let world = &self.cache.objects;
-        let service = world.service(object)?;
+        let objects = &self.cache.objects;
+        let service = objects.service(object)?;
         let Metadata { namespace, name, .. } = &service.metadata;
         let mapped = self.rules.namespaces.get(namespace);
         let selects = |discovery: &Discovery| {
             discovery.metadata.namespace == *namespace && discovery.selects(name, mapped)
         };
-        (self.discovered.is_none() || world.discoveries().any(selects)).then_some(service)
+        (self.discovery.is_none() || objects.discoveries().any(selects)).then_some(service)
     }
 
     fn publication(&self, object: &str) -> Option<Publication> {
@@ -312,12 +312,12 @@ impl Importer {
 
     fn record_failure(&mut self, object: String, reason: &str) {
         self.counts.not_imported.inc();
-        let (times, is_new) = self.cache.record_failure(&object, reason);
+        let (failures, is_new) = self.cache.record_failure(&object, reason);
         if is_new {
             self.queue_report();
             tracing::warn!(target: "nacre::kubernetes::importer", service = %object, error = %reason, "failed to import a Kubernetes service");
         }
-        self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
+        self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(failures));
     }
 }
 
@@ -350,5 +350,5 @@ pub fn call_error(reply: &CallResult, is_create: bool) -> Option<String> {
     };
     // The service exists, but not in the replicated log, so clients have registered it.
     let is_ephemeral = is_create && code == Code::ServiceAlreadyExist;
-    Some(if is_ephemeral { BY_CLIENTS.to_owned() } else { text })
+    Some(if is_ephemeral { EPHEMERAL_CONFLICT.to_owned() } else { text })
 }

@@ -83,13 +83,13 @@ impl InformerCache {
 
     /// Records a failure. Returns the number of consecutive ones, and whether the error is new.
     pub fn record_failure(&mut self, object: &str, error: &str) -> (u32, bool) {
-        let (times, before) = self.failures.entry(object.to_owned()).or_default();
-        *times += 1;
-        let is_new = before != error;
+        let (count, last_error) = self.failures.entry(object.to_owned()).or_default();
+        *count += 1;
+        let is_new = last_error != error;
         if is_new {
-            *before = error.to_owned();
+            *last_error = error.to_owned();
         }
-        (*times, is_new)
+        (*count, is_new)
     }
 }
 
@@ -103,30 +103,30 @@ mod tests {
 
     #[test]
     fn a_namespace_is_reconciled_once_it_was_listed_in_this_term() {
-        let (mut known, turn) = (InformerCache::default(), LeaderTerm::default());
+        let (mut cache, leader) = (InformerCache::default(), LeaderTerm::default());
         let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
-        turn.set(Some(2));
-        assert!(!known.apply(listed(1, 1), &turn, &scopes), "an old term");
-        assert!(known.apply(listed(2, 0), &turn, &scopes) && known.is_active(&turn));
-        known.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
-        assert_eq!(known.take_due(0, 9), ["a/x"]);
-        assert_eq!(known.next_due_ms(), None);
-        assert!(!known.apply(listed(2, 1), &turn, &scopes));
-        assert_eq!(known.take_due(0, 9), ["b/x"]);
-        turn.set(Some(3));
-        assert!(!known.is_active(&turn));
-        assert!(known.apply(listed(3, 1), &turn, &scopes) && !known.is_listed("a"));
+        leader.set(Some(2));
+        assert!(!cache.apply(listed(1, 1), &leader, &scopes), "an old term");
+        assert!(cache.apply(listed(2, 0), &leader, &scopes) && cache.is_active(&leader));
+        cache.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
+        assert_eq!(cache.take_due(0, 9), ["a/x"]);
+        assert_eq!(cache.next_due_ms(), None);
+        assert!(!cache.apply(listed(2, 1), &leader, &scopes));
+        assert_eq!(cache.take_due(0, 9), ["b/x"]);
+        leader.set(Some(3));
+        assert!(!cache.is_active(&leader));
+        assert!(cache.apply(listed(3, 1), &leader, &scopes) && !cache.is_listed("a"));
     }
 
     #[test]
     fn due_objects_are_dequeued_once() {
-        let due = [("a", 0), ("b", 5), ("c", 0)].map(|(of, at)| (of.to_owned(), at)).into();
-        let mut known = InformerCache { due, ..InformerCache::default() };
-        assert_eq!(known.take_due(4, 1), ["a"]);
-        assert_eq!(known.take_due(4, 9), ["c"]);
-        assert_eq!(known.next_due_ms(), Some(5));
+        let due = [("a", 0), ("b", 5), ("c", 0)].map(|(key, at)| (key.to_owned(), at)).into();
+        let mut cache = InformerCache { due, ..InformerCache::default() };
+        assert_eq!(cache.take_due(4, 1), ["a"]);
+        assert_eq!(cache.take_due(4, 9), ["c"]);
+        assert_eq!(cache.next_due_ms(), Some(5));
         assert_eq!(
-            [known.record_failure("a", "x"), known.record_failure("a", "x")],
+            [cache.record_failure("a", "x"), cache.record_failure("a", "x")],
             [(1, true), (2, false)]
         );
     }

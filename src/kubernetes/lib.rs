@@ -39,7 +39,7 @@ mod syncer;
 mod watch;
 mod watch_event;
 
-pub use access::{Access, AccessError};
+pub use access::{AccessError, ApiAccess};
 pub use counts::SyncCounters;
 pub use namespaces::{NamespaceMap, NamespacesError};
 pub use publication::{BY_SETTINGS, ImportRules};
@@ -53,7 +53,7 @@ use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor;
 use nacre_shards::config::table::Tables;
-use shard_calls::CoreEnd;
+use shard_calls::CallReceiver;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
@@ -64,10 +64,9 @@ use std::time::Duration;
 /// How often leadership is checked.
 const TERM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The settings of the Kubernetes sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncSettings {
-    pub access: Access,
+    pub access: ApiAccess,
     pub import: Option<ImportSettings>,
     pub export: Option<ExportSettings>,
     /// The namespaces in which resources of `nacos-controller` are reconciled.
@@ -76,7 +75,6 @@ pub struct SyncSettings {
     pub metadata_units_max: usize,
 }
 
-/// The settings for importing Services from Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportSettings {
     pub rules: ImportRules,
@@ -84,7 +82,6 @@ pub struct ImportSettings {
     pub selector: String,
 }
 
-/// The settings for publishing services to Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportSettings {
     /// Maps nacre namespaces to Kubernetes namespaces.
@@ -105,7 +102,7 @@ pub struct SyncContext {
 /// The part of the sync that runs on the Raft core.
 pub struct CoreSide {
     pub counts: Arc<SyncCounters>,
-    core_ends: Vec<CoreEnd>,
+    receivers: Vec<CallReceiver>,
 }
 
 impl CoreSide {
@@ -115,7 +112,7 @@ impl CoreSide {
     /// The open-files limit is reached.
     pub fn serve(
         self,
-        durable: Rc<ReplicaHandle>,
+        replica: Rc<ReplicaHandle>,
         shard_client: ShardClient,
         members: Members,
     ) -> io::Result<()> {
@@ -123,7 +120,7 @@ impl CoreSide {
         let leader = counts.problems.leader.clone();
         let refresh_term: Rc<dyn Fn()> = Rc::new(move || {
             // A leader without a quorum does not know whether there is another one.
-            let status = durable.group().map(|group| group.status());
+            let status = replica.group().map(|group| group.status());
             let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
                 return leader.set(None);
             };
@@ -132,7 +129,7 @@ impl CoreSide {
                 current.unwrap_or((status.term, status.last_log.unwrap_or(0)));
             election.set(Some((term, applied_at_election)));
             let (cluster, applied) = (status.cluster, status.applied.unwrap_or(0));
-            let cluster_version = durable.cluster_version();
+            let cluster_version = replica.cluster_version();
             leader.set_position(LogPosition {
                 cluster,
                 session,
@@ -142,10 +139,10 @@ impl CoreSide {
             });
             // Until a new leader has applied its log, recent configs look deleted or reverted.
             leader
-                .set((durable.tables.is_ready() && applied >= applied_at_election).then_some(term));
+                .set((replica.tables.is_ready() && applied >= applied_at_election).then_some(term));
         });
-        for core_end in self.core_ends {
-            core_end.serve(shard_client.clone(), refresh_term.clone())?;
+        for receiver in self.receivers {
+            receiver.serve(shard_client.clone(), refresh_term.clone())?;
         }
         executor::spawn(async move {
             loop {

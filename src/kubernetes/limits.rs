@@ -31,7 +31,7 @@ pub const BATCH_SERVICES_MAX: usize = 1_024;
 pub const STEPS_MAX: usize = 8;
 
 /// How long a thread sleeps when nothing is due.
-pub const IDLE: Duration = Duration::from_secs(3_600);
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Interval of scanning for changes of exported services, and the largest share of the time that
 /// scans may take, as a divisor.

@@ -8,19 +8,18 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamespaceMap {
     named: BTreeMap<String, String>,
-    others: Others,
+    wildcard: Wildcard,
 }
 
 /// The mapping of namespaces that are not listed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Others {
+enum Wildcard {
     None,
     /// Each maps to the nacre namespace of the same name.
     Same,
     All(String),
 }
 
-/// Why a list of namespaces is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum NamespacesError {
     #[error("invalid namespace '{0}'")]
@@ -33,7 +32,7 @@ pub enum NamespacesError {
     TooMany(usize),
 }
 
-const OTHERS: &str = "*";
+const WILDCARD: &str = "*";
 
 impl NamespaceMap {
     /// Parses a list. An empty one maps every namespace to the same name.
@@ -41,33 +40,35 @@ impl NamespaceMap {
     /// # Errors
     /// An entry is invalid or repeated, or there are too many.
     pub fn parse(text: &str) -> Result<Self, NamespacesError> {
-        let mut all = Self { named: BTreeMap::new(), others: Others::None };
+        let mut all = Self { named: BTreeMap::new(), wildcard: Wildcard::None };
         for part in list::entries(text) {
             let (from, to) = part.split_once('=').unwrap_or((part, part));
             let (from, to) = (from.trim(), to.trim());
-            let is_twice = match from {
-                OTHERS => {
+            let is_duplicate = match from {
+                WILDCARD => {
                     let others =
-                        if to == OTHERS { Others::Same } else { Others::All(to.to_owned()) };
-                    std::mem::replace(&mut all.others, others) != Others::None
+                        if to == WILDCARD { Wildcard::Same } else { Wildcard::All(to.to_owned()) };
+                    std::mem::replace(&mut all.wildcard, others) != Wildcard::None
                 }
                 _ => all.named.insert(from.to_owned(), to.to_owned()).is_some(),
             };
             let is_label = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-            if to.is_empty() || (to != OTHERS && !to.bytes().all(is_label)) {
+            if to.is_empty() || (to != WILDCARD && !to.bytes().all(is_label)) {
                 return Err(NamespacesError::Namespace(to.to_owned()));
             }
-            if from != OTHERS && (from.is_empty() || !from.bytes().all(is_label) || to == OTHERS) {
+            if from != WILDCARD
+                && (from.is_empty() || !from.bytes().all(is_label) || to == WILDCARD)
+            {
                 return Err(NamespacesError::Mapping(part.to_owned()));
             }
-            if is_twice {
+            if is_duplicate {
                 return Err(NamespacesError::Duplicate(from.to_owned()));
             }
         }
-        if all.named.is_empty() && all.others == Others::None {
-            all.others = Others::Same;
+        if all.named.is_empty() && all.wildcard == Wildcard::None {
+            all.wildcard = Wildcard::Same;
         }
-        if all.others == Others::None && all.named.len() > NAMESPACES_MAX {
+        if all.wildcard == Wildcard::None && all.named.len() > NAMESPACES_MAX {
             return Err(NamespacesError::TooMany(all.named.len()));
         }
         Ok(all)
@@ -75,11 +76,11 @@ impl NamespaceMap {
 
     /// The nacre namespace for a Kubernetes namespace. `None` if it is not synced.
     pub fn get<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
-        match (self.named.get(kubernetes), &self.others) {
+        match (self.named.get(kubernetes), &self.wildcard) {
             (Some(named), _) => Some(named),
-            (None, Others::Same) => Some(kubernetes),
-            (None, Others::All(name)) => Some(name),
-            (None, Others::None) => None,
+            (None, Wildcard::Same) => Some(kubernetes),
+            (None, Wildcard::All(name)) => Some(name),
+            (None, Wildcard::None) => None,
         }
     }
 
@@ -88,15 +89,14 @@ impl NamespaceMap {
         &self.named
     }
 
-    /// Whether the mapping has a wildcard.
-    pub fn has_others(&self) -> bool {
-        self.others != Others::None
+    pub fn has_wildcard(&self) -> bool {
+        self.wildcard != Wildcard::None
     }
 
     /// The namespaces to watch: the whole cluster (`None`), or each listed one.
     pub fn scopes(&self) -> Vec<Option<String>> {
-        match self.others {
-            Others::None => self.named.keys().cloned().map(Some).collect(),
+        match self.wildcard {
+            Wildcard::None => self.named.keys().cloned().map(Some).collect(),
             _ => vec![None],
         }
     }
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn invalid_mappings_are_rejected() {
         let many: Vec<_> = (0..=NAMESPACES_MAX).map(|number| number.to_string()).collect();
-        for (text, why) in [
+        for (text, expected) in [
             ("a=", "invalid namespace ''"),
             ("a=b c", "invalid namespace 'b c'"),
             ("=a", "invalid mapping"),
@@ -139,8 +139,8 @@ mod tests {
             ("*,*=b", "'*' is listed twice"),
             (&many.join(","), "17 namespaces; allowed: 16"),
         ] {
-            let refused = NamespaceMap::parse(text).unwrap_err().to_string();
-            assert!(refused.contains(why), "{text}: {refused}");
+            let error = NamespaceMap::parse(text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

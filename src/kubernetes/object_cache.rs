@@ -24,7 +24,6 @@ impl ObjectCache {
         }
     }
 
-    /// The slices of a service.
     pub fn slices(&self, service: &str) -> impl Iterator<Item = &Slice> {
         let keys = self.by_service.get(service).into_iter().flatten();
         keys.filter_map(|key| match self.get(Kind::Slice, key)? {
@@ -84,7 +83,6 @@ impl ObjectCache {
         self.objects.insert((kind, key), object);
     }
 
-    /// Removes an object.
     pub fn remove(&mut self, kind: Kind, key: &str, touched: &mut BTreeSet<String>) {
         let Some(object) = self.objects.remove(&(kind, key.to_owned())) else { return };
         if let Object::Slice(slice) = &object
@@ -161,43 +159,44 @@ mod tests {
 
     #[test]
     fn slice_changes_touch_their_service() {
-        let mut world = ObjectCache::default();
-        assert_eq!(touched(|all| world.put(slice("a-1", "a", "x"), all)), ["n/a"]);
-        assert_eq!(touched(|all| world.put(slice("a-1", "a", "x"), all)), [""; 0]);
-        assert_eq!(touched(|all| world.put(slice("a-1", "a", "y"), all)), ["n/a"]);
-        assert_eq!(world.slices("n/a").count(), 1);
+        let mut cache = ObjectCache::default();
+        assert_eq!(touched(|all| cache.put(slice("a-1", "a", "x"), all)), ["n/a"]);
+        assert_eq!(touched(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
+        assert_eq!(touched(|all| cache.put(slice("a-1", "a", "y"), all)), ["n/a"]);
+        assert_eq!(cache.slices("n/a").count(), 1);
         // The slice moves to another Service.
-        assert_eq!(touched(|all| world.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
-        assert_eq!((world.slices("n/a").count(), world.slices("n/b").count()), (0, 1));
-        assert_eq!(touched(|all| world.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
-        assert!(world.by_service.is_empty());
+        assert_eq!(touched(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
+        assert_eq!((cache.slices("n/a").count(), cache.slices("n/b").count()), (0, 1));
+        assert_eq!(touched(|all| cache.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
+        assert!(cache.by_service.is_empty());
     }
 
     #[test]
     fn list_replaces_the_cached_objects_of_its_scope() {
-        let mut world = ObjectCache::default();
-        let of = |names: &[(&str, &str)]| names.iter().map(|(n, name)| service(n, name)).collect();
-        let list = |world: &mut ObjectCache, scope, names: &[_]| {
-            touched(|all| world.replace((Kind::Service, scope), of(names), all))
+        let mut cache = ObjectCache::default();
+        let services =
+            |names: &[(&str, &str)]| names.iter().map(|(n, name)| service(n, name)).collect();
+        let list = |cache: &mut ObjectCache, scope, names: &[_]| {
+            touched(|all| cache.replace((Kind::Service, scope), services(names), all))
         };
-        assert_eq!(list(&mut world, None, &[("m", "a"), ("n", "a")]), ["m/a", "n/a"]);
-        assert_eq!(list(&mut world, None, &[("m", "a"), ("n", "a")]), [""; 0], "nothing is new");
-        assert_eq!(list(&mut world, Some("n"), &[("n", "b")]), ["n/a", "n/b"]);
-        let left = world.list(Kind::Service, None).map(|object| object.metadata().key());
+        assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), ["m/a", "n/a"]);
+        assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), [""; 0], "nothing is new");
+        assert_eq!(list(&mut cache, Some("n"), &[("n", "b")]), ["n/a", "n/b"]);
+        let left = cache.list(Kind::Service, None).map(|object| object.metadata().key());
         assert_eq!(left.collect::<Vec<_>>(), ["m/a", "n/b"]);
-        assert_eq!(list(&mut world, None, &[]), ["m/a", "n/b"]);
+        assert_eq!(list(&mut cache, None, &[]), ["m/a", "n/b"]);
     }
 
     #[test]
     fn discovery_touches_all_services_of_its_namespace() {
-        let mut world = ObjectCache::default();
+        let mut cache = ObjectCache::default();
         for (namespace, name) in [("m", "a"), ("n", "a"), ("n", "b"), ("n2", "a")] {
-            world.put(service(namespace, name), &mut BTreeSet::new());
+            cache.put(service(namespace, name), &mut BTreeSet::new());
         }
         let mut discovery = Discovery::default();
         (discovery.metadata.namespace, discovery.metadata.name) = ("n".into(), "all".into());
         let discovery = Object::Discovery(discovery);
-        assert_eq!(touched(|all| world.put(discovery, all)), ["n/a", "n/b"]);
-        assert_eq!(touched(|all| world.remove(Kind::Discovery, "n/all", all)), ["n/a", "n/b"]);
+        assert_eq!(touched(|all| cache.put(discovery, all)), ["n/a", "n/b"]);
+        assert_eq!(touched(|all| cache.remove(Kind::Discovery, "n/all", all)), ["n/a", "n/b"]);
     }
 }

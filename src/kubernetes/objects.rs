@@ -23,7 +23,6 @@ pub enum Kind {
     Secret,
 }
 
-/// One object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Object {
     Service(Service),
@@ -241,17 +240,14 @@ fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// Decodes Base64 to a UTF-8 string.
 pub fn decode_base64(encoded: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
 }
 
-/// Encodes a string as Base64.
 pub fn encode_base64(text: &str) -> String {
     STANDARD.encode(text)
 }
 
-/// Whether a text is Base64.
 pub fn is_base64(text: &str) -> bool {
     STANDARD.decode(text).is_ok()
 }
@@ -300,11 +296,7 @@ impl Kind {
         DynamicObject::url_path(&self.resource(), namespace)
     }
 
-    /// Reads one object.
-    ///
-    /// # Errors
-    /// The JSON is not an object of this kind.
-    pub fn read(self, json: &Value) -> Result<Object, serde_json::Error> {
+    pub fn parse(self, json: &Value) -> Result<Object, serde_json::Error> {
         Ok(match self {
             Kind::Service => Object::Service(Deserialize::deserialize(json)?),
             Kind::Slice => Object::Slice(Deserialize::deserialize(json)?),
@@ -396,7 +388,7 @@ mod tests {
             "addressType":"IPv4","endpoints":[{"addresses":["10.0.0.1"],"conditions":{}},
             {"addresses":["10.0.0.2"],"conditions":{"ready":false,"serving":null}}],
             "ports":[{"name":"","port":null,"protocol":"TCP"}]}"#;
-        let read = |kind: Kind, text| kind.read(&serde_json::from_str(text).unwrap());
+        let read = |kind: Kind, text| kind.parse(&serde_json::from_str(text).unwrap());
         let Object::Slice(slice) = read(Kind::Slice, slice).unwrap() else { panic!("a slice") };
         assert_eq!(slice.service().as_deref(), Some("n/a"));
         let ready: Vec<_> = slice.endpoints.iter().map(Endpoint::is_ready).collect();

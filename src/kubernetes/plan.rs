@@ -186,11 +186,11 @@ mod tests {
     #[test]
     fn only_an_earlier_modification_time_is_a_rollback() {
         let is_conflict = |modified_ms| {
-            let PlannedKey { id: place, observed: mut seen, mut record, .. } =
+            let PlannedKey { id, observed: mut observed, mut record, .. } =
                 item("abb", CLUSTER, "", true);
             record.as_mut().unwrap().baseline.local_revision = Some(5);
-            seen.local.revision = Some(modified_ms);
-            PlannedKey::new(place, seen, record, &Strategy::default()).is_conflict()
+            observed.local.revision = Some(modified_ms);
+            PlannedKey::new(id, observed, record, &Strategy::default()).is_conflict()
         };
         assert_eq!([4, 5, 6].map(is_conflict), [true, false, false]);
     }

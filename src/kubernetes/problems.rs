@@ -4,7 +4,7 @@ use super::leader_term::LeaderTerm;
 use super::limits::{ALERT_OBJECTS_MAX, PROBLEM_SERIES_MAX};
 use super::objects::Kind;
 use arc_swap::ArcSwap;
-use nacre_node::telemetry::tally::GaugeFamily;
+use nacre_node::telemetry::shared_counter::GaugeFamily;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -69,7 +69,7 @@ pub fn build<'a>(
     let slices: Vec<_> = slices.collect();
     let family = address_type(service, &slices);
     let port = MainPort::new(service, annotation(PORT));
-    let common = common(metadata, port.protocol);
+    let common = common_metadata(metadata, port.protocol);
     let mut instances: BTreeMap<_, Instance> = BTreeMap::new();
     for slice in slices.iter().filter(|slice| slice.address_type == family) {
         let Some(number) = port.number(&slice.ports) else { continue };
@@ -164,7 +164,7 @@ impl EndpointMetadata {
 
 /// The metadata of all instances of a service, in order of priority: the `service-meta` annotation,
 /// other annotations, labels. Keys with a domain prefix belong to other tools and are skipped.
-fn common(metadata: &Metadata, protocol: &str) -> Pairs {
+fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
     let meta = metadata.annotations.get(META).map(String::as_str).unwrap_or("{}");
     let meta: BTreeMap<String, String> = serde_json::from_str(meta).unwrap_or_else(|error| {
         tracing::warn!(target: "nacre::kubernetes::publication", service = %metadata.key(), annotation = META, %error, "ignoring an annotation: expected a JSON object of strings");
@@ -219,7 +219,7 @@ mod tests {
             r#"{{"metadata":{{"name":"orders","namespace":"shop"{metadata}}},"spec":{{{spec}}}}}"#
         );
         let Object::Service(service) =
-            Kind::Service.read(&serde_json::from_str(&json).unwrap()).unwrap()
+            Kind::Service.parse(&serde_json::from_str(&json).unwrap()).unwrap()
         else {
             panic!("{json}")
         };
@@ -229,7 +229,8 @@ mod tests {
     fn slice(kind: &str, ports: &str, endpoints: &str) -> Slice {
         let json =
             format!(r#"{{"addressType":"{kind}","ports":[{ports}],"endpoints":[{endpoints}]}}"#);
-        let Object::Slice(slice) = Kind::Slice.read(&serde_json::from_str(&json).unwrap()).unwrap()
+        let Object::Slice(slice) =
+            Kind::Slice.parse(&serde_json::from_str(&json).unwrap()).unwrap()
         else {
             panic!("{json}")
         };
@@ -238,10 +239,10 @@ mod tests {
 
     fn addresses(publication: &Publication) -> Vec<String> {
         let all = publication.instances.iter();
-        let shown = |((ip, port), of): (&(String, i32), &Instance)| {
-            format!("{ip}:{port}{}", if of.is_ready { "" } else { " not ready" })
+        let describe = |((ip, port), instance): (&(String, i32), &Instance)| {
+            format!("{ip}:{port}{}", if instance.is_ready { "" } else { " not ready" })
         };
-        all.map(shown).collect()
+        all.map(describe).collect()
     }
 
     const PORTS: &str = r#""ports":[{"name":"http","port":80},{"name":"grpc","port":90,

@@ -3,7 +3,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::discoveries::FINALIZER;
-use super::importer::{Discovered, Importer};
+use super::importer::{DiscoveryState, Importer};
 use super::limits::backoff_ms;
 use super::objects::{Discovery, DiscoveryStatus, Kind, Metadata, Object, ServiceStatus};
 use super::problems::Problem;
@@ -17,11 +17,12 @@ impl Importer {
     /// Writes the statuses that have changed, if that is due.
     pub fn report_if_due(&mut self) {
         let now_ms = self.epoch.elapsed_ms();
-        let is_due = |it: &mut Discovered| it.report_ms.take_if(|at_ms| *at_ms <= now_ms).is_some();
-        if !self.discovered.as_mut().is_some_and(is_due) {
+        let is_due =
+            |it: &mut DiscoveryState| it.report_ms.take_if(|at_ms| *at_ms <= now_ms).is_some();
+        if !self.discovery.as_mut().is_some_and(is_due) {
             return;
         }
-        let Some(mut discovered) = self.discovered.take() else { return };
+        let Some(mut discovered) = self.discovery.take() else { return };
         let (now, mut errors) = (iso_date(self.epoch.unix_ms()), BTreeMap::new());
         discovered.problems.clear();
         for discovery in self.cache.objects.discoveries() {
@@ -49,7 +50,7 @@ impl Importer {
             discovered.report_ms = Some(self.epoch.elapsed_ms() + backoff_ms(discovered.failures));
         }
         discovered.errors = errors;
-        self.discovered = Some(discovered);
+        self.discovery = Some(discovered);
     }
 
     fn report(&self, api: &Api, discovery: &Discovery, now: &str) -> Result<(), ApiError> {
@@ -127,9 +128,6 @@ pub fn put_status(
 }
 
 /// Removes a finalizer if this object is terminating and has it.
-///
-/// # Errors
-/// As [`put_status`].
 pub fn remove_finalizer(
     api: &Api,
     kind: Kind,

@@ -17,14 +17,14 @@ struct Job {
     done: SyncSender<Vec<CallResult>>,
 }
 
-/// The thread's end.
+/// The sending side, used by the reconciler thread.
 pub struct ShardCalls {
     jobs: SyncSender<Job>,
     core_waker: Arc<CoreWaker>,
 }
 
-/// The core's end.
-pub struct CoreEnd {
+/// The receiving side, which executes the calls on a core.
+pub struct CallReceiver {
     jobs: Receiver<Job>,
     core_waker: Arc<CoreWaker>,
 }
@@ -33,17 +33,13 @@ pub struct CoreEnd {
 #[derive(Debug)]
 pub struct Stopped;
 
-/// Creates both ends.
-///
-/// # Errors
-/// There is no free descriptor.
-pub fn shard_calls() -> io::Result<(ShardCalls, CoreEnd)> {
+pub fn shard_calls() -> io::Result<(ShardCalls, CallReceiver)> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     // The thread waits for each job, so there is never a second one.
     let (jobs, receiver) = sync_channel(1);
     Ok((
         ShardCalls { jobs, core_waker: core_waker.clone() },
-        CoreEnd { jobs: receiver, core_waker },
+        CallReceiver { jobs: receiver, core_waker },
     ))
 }
 
@@ -51,9 +47,9 @@ impl ShardCalls {
     /// The replies to these calls. Calls for the same service are executed in order.
     pub fn call_all(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let mut replies = Vec::with_capacity(calls.len());
-        let mut left = calls.into_iter().peekable();
-        while left.peek().is_some() {
-            replies.extend(self.run(left.by_ref().take(CALLS_MAX).collect())?);
+        let mut remaining = calls.into_iter().peekable();
+        while remaining.peek().is_some() {
+            replies.extend(self.run(remaining.by_ref().take(CALLS_MAX).collect())?);
         }
         Ok(replies)
     }
@@ -75,7 +71,7 @@ impl ShardCalls {
     }
 }
 
-impl CoreEnd {
+impl CallReceiver {
     /// Executes jobs as long as the core runs.
     ///
     /// # Errors

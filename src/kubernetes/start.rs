@@ -1,18 +1,18 @@
 //! Starts the threads: one for all I/O with the API server, and one for each reconciler.
 
 use super::api::Api;
-use super::configs::Configs;
+use super::configs::ConfigTracker;
 use super::connection::Connection;
 use super::deletion_guard::DeletionGuard;
 use super::exporter::{Exporter, LocalState};
-use super::importer::{Discovered, Importer};
+use super::importer::{DiscoveryState, Importer};
 use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
 use super::limits::EVENTS_MAX;
 use super::namespaces::NamespaceMap;
 use super::objects::{Kind, SERVICE_NAME};
 use super::publication::{BY_DISCOVERY, ImportRules, OWNER};
-use super::shard_calls::{CoreEnd, ShardCalls, shard_calls};
+use super::shard_calls::{CallReceiver, ShardCalls, shard_calls};
 use super::syncer::Syncer;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
@@ -27,15 +27,12 @@ use std::thread::Builder;
 
 /// Starts all threads, which wait until this node is the active one. Call it on the main thread
 /// before the cores start: a thread inherits the CPUs of its creator.
-///
-/// # Errors
-/// A thread or a descriptor cannot be created.
 pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreSide> {
     let leader = context.counts.problems.leader.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
     let api = Api { runtime: runtime.handle().clone(), connection };
-    let mut starter = Starter { api, context, leader, core_ends: Vec::new(), watches: Vec::new() };
+    let mut starter = Starter { api, context, leader, receivers: Vec::new(), watches: Vec::new() };
     let mode = context.tables.modules().local();
     if let Some(config) = &settings.import {
         let scopes = scopes(&[Kind::Service, Kind::Slice], &config.rules.namespaces.scopes());
@@ -52,7 +49,7 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
             group: DEFAULT_GROUP.to_owned(),
             metadata_units_max: settings.metadata_units_max,
         };
-        let discovered = Discovered {
+        let discovered = DiscoveryState {
             api: starter.api.clone(),
             report_ms: None,
             errors: BTreeMap::new(),
@@ -67,7 +64,7 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
     let (watches, counts) = (starter.watches, context.counts.clone());
     let run = move || runtime::run(&runtime, &watches, &counts);
     Builder::new().name("kubernetes".to_owned()).spawn(run)?;
-    Ok(CoreSide { counts: context.counts.clone(), core_ends: starter.core_ends })
+    Ok(CoreSide { counts: context.counts.clone(), receivers: starter.receivers })
 }
 
 /// These kinds in each of these namespaces.
@@ -83,14 +80,14 @@ struct Starter<'a> {
     api: Api,
     context: &'a SyncContext,
     leader: Arc<LeaderTerm>,
-    core_ends: Vec<CoreEnd>,
+    receivers: Vec<CallReceiver>,
     watches: Vec<Arc<Watch>>,
 }
 
 impl Starter<'_> {
     fn shard_calls(&mut self) -> io::Result<ShardCalls> {
-        let (calls, core_end) = shard_calls()?;
-        self.core_ends.push(core_end);
+        let (calls, receiver) = shard_calls()?;
+        self.receivers.push(receiver);
         Ok(calls)
     }
 
@@ -121,7 +118,7 @@ impl Starter<'_> {
         rules: ImportRules,
         scopes: Vec<Scope>,
         selector: &str,
-        discovered: Option<Discovered>,
+        discovered: Option<DiscoveryState>,
     ) -> io::Result<()> {
         let inbox = self.watch(&scopes, |kind| match kind {
             Kind::Service => selector,
@@ -140,7 +137,7 @@ impl Starter<'_> {
             imported: BTreeMap::new(),
             services_version: 0,
             namespaces: BTreeSet::new(),
-            discovered,
+            discovery: discovered,
             deletions: DeletionGuard::default(),
             has_synced: false,
         };
@@ -189,7 +186,7 @@ impl Starter<'_> {
             leader: self.leader.clone(),
             scopes,
             cache: InformerCache::default(),
-            configs: Configs::new(self.context.tables.clone(), tracked),
+            configs: ConfigTracker::new(self.context.tables.clone(), tracked),
             next_scan_ms: 0,
             counts: self.context.counts.clone(),
             states: BTreeMap::new(),

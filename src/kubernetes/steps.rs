@@ -24,15 +24,16 @@ pub enum Step {
 
 /// The error for a service whose instances are registered by clients. Nacos does not mix ephemeral
 /// and persistent instances.
-pub const BY_CLIENTS: &str = "clients register instances of this service themselves; change its \
+pub const EPHEMERAL_CONFLICT: &str = "clients register instances of this service themselves; change its \
                               name or group, or exclude it with nacos.io/service-sync";
 
 /// The metadata key and the weight of the instances that `nacos-controller` registers.
 const CONTROLLER_MARK: &str = "synced_by_nacos_controller";
 const CONTROLLER_WEIGHT: f64 = 100.0;
 
-/// They are not removed, because a controller in another Kubernetes cluster may maintain them.
-const BY_CONTROLLER: &str = "nacos-controller has registered instances that are not endpoints of \
+/// The error for instances left by `nacos-controller`. They are not removed, because a controller
+/// in another Kubernetes cluster may maintain them.
+const CONTROLLER_CONFLICT: &str = "nacos-controller has registered instances that are not endpoints of \
                              this Service; if their pods are gone, deregister the instances with \
                              the metadata synced_by_nacos_controller";
 
@@ -91,7 +92,7 @@ pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> 
     }
     calls.extend(deregistrations(&key, mark, entry, instances));
     match calls.is_empty() {
-        true if has_leftovers => Step::Impossible(BY_CONTROLLER),
+        true if has_leftovers => Step::Impossible(CONTROLLER_CONFLICT),
         true => Step::Done,
         false => Step::Calls(calls),
     }
@@ -112,7 +113,7 @@ fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<St
     };
     let is_ephemeral = entry.explicit.as_ref().is_some_and(|explicit| explicit.ephemeral);
     (is_ephemeral && !is_empty && entry.instances.is_empty())
-        .then_some(Step::Impossible(BY_CLIENTS))
+        .then_some(Step::Impossible(EPHEMERAL_CONFLICT))
 }
 
 fn is_equal(host: &Host, instance: &Instance, weight: f64) -> bool {

@@ -5,7 +5,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::baseline::{BaselineStore, Record, Records, SECRET_PREFIX};
-use super::configs::{self, Config, ConfigId, Configs};
+use super::configs::{self, Config, ConfigId, ConfigTracker};
 use super::configurations::{group, md5, object_of};
 use super::data_objects::{DataObject, is_valid_key, name_error};
 use super::history;
@@ -45,7 +45,7 @@ pub struct SyncPass<'a> {
     pub api: &'a Api,
     pub resource: &'a Configuration,
     pub objects: &'a ObjectCache,
-    pub configs: &'a Configs,
+    pub configs: &'a ConfigTracker,
     pub shards: &'a ShardCalls,
     pub leader: &'a LeaderTerm,
     /// The term in which `objects` was listed.
@@ -57,7 +57,7 @@ pub struct SyncPass<'a> {
     pub owns_baseline: bool,
 }
 
-/// What the writes are conditional on.
+/// The state as read, on which the writes are conditional.
 #[derive(Default)]
 struct Snapshot {
     configs: BTreeMap<ConfigId, Config>,
@@ -65,7 +65,6 @@ struct Snapshot {
     objects: BTreeMap<String, DataObject>,
 }
 
-/// Why a write did not succeed.
 #[derive(Clone)]
 enum WriteError {
     /// The target changed after it was read. The key is retried.
@@ -108,7 +107,7 @@ impl SyncPass<'_> {
         for item in &mut items {
             item.record = self.observed_record(item);
         }
-        store.save(&collect(&items, &unresolved, write_ahead_record), &self.position()?)?;
+        store.save(&collect_records(&items, &unresolved, write_ahead_record), &self.position()?)?;
         self.owns_baseline = true;
         let mut results = self.write_configs(&items, &snapshot)?;
         results.extend(self.write_objects(&items, &mut snapshot)?);
@@ -117,7 +116,10 @@ impl SyncPass<'_> {
                 self.finish(item, result);
             }
         }
-        store.save(&collect(&items, &unresolved, |item| item.record.clone()), &self.position()?)?;
+        store.save(
+            &collect_records(&items, &unresolved, |item| item.record.clone()),
+            &self.position()?,
+        )?;
         Ok(items)
     }
 
@@ -144,9 +146,9 @@ impl SyncPass<'_> {
             let remote = data.and_then(|data| data.content(&id.1).ok()?);
             self.configs.get(self.namespace(), id).map(|config| config.content) != remote
         };
-        let left = records.iter().filter(|(id, _)| !covered.contains_key(&id.0));
-        let left = left.filter(|(id, _)| differs(id));
-        left.map(|(id, record)| (id.clone(), record.handed_over())).collect()
+        let uncovered = records.iter().filter(|(id, _)| !covered.contains_key(&id.0));
+        let uncovered = uncovered.filter(|(id, _)| differs(id));
+        uncovered.map(|(id, record)| (id.clone(), record.handed_over())).collect()
     }
 
     /// Adds the records that other resources have for keys without one. Such a key was synced
@@ -332,7 +334,9 @@ impl SyncPass<'_> {
             let Action::Write { target: Replica::Local, .. } = item.action else { continue };
             let (id, current) = (&item.id, snapshot.configs.get(&item.id));
             let call = match snapshot.remote_content(id) {
-                content if has_batches => configs::write_exactly(namespace, id, content, current),
+                content if has_batches => {
+                    configs::conditional_write(namespace, id, content, current)
+                }
                 // Single writes check less, so the config is read again immediately before them.
                 _ if self.configs.get(namespace, id).as_ref() != current => {
                     results.insert(id.clone(), Err(WriteError::Superseded));
@@ -454,7 +458,7 @@ fn write_ahead_record(item: &PlannedKey) -> Option<Record> {
     Some(Record { baseline: baseline.unwrap_or(record.baseline), ..record })
 }
 
-fn collect(
+fn collect_records(
     items: &[PlannedKey],
     others: &Records,
     record: impl Fn(&PlannedKey) -> Option<Record>,

@@ -131,10 +131,10 @@ mod tests {
         let item = |number: usize| {
             let version = |content| Version { digest: Some(md5(content)), revision: None };
             let remote = version(if number == 11_999 { "b" } else { "a" });
-            let seen = Observation { cluster: ClusterId(1), local: version("a"), remote };
+            let observed = Observation { cluster: ClusterId(1), local: version("a"), remote };
             let record = Record { synced_ms: 1, ..Record::new(ClusterId(2), Some(md5("a"))) };
-            let place = (format!("configmap.app{}", number / 200), format!("key{number}"));
-            PlannedKey::new(place, seen, Some(record), &Strategy::default())
+            let id = (format!("configmap.app{}", number / 200), format!("key{number}"));
+            PlannedKey::new(id, observed, Some(record), &Strategy::default())
         };
         let items: Vec<_> = (0..12_000).map(item).collect();
         let status = from_items(&Configuration::default(), &items);

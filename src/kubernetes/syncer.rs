@@ -3,14 +3,15 @@
 
 use super::api::Api;
 use super::api_error::ApiError;
-use super::configs::Configs;
+use super::configs::ConfigTracker;
 use super::configurations::{SUCCEED, object_of};
 use super::connection::COMPONENT;
 use super::counts::SyncCounters;
 use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
 use super::limits::{
-    BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE, backoff_ms,
+    BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE_TIMEOUT,
+    backoff_ms,
 };
 use super::namespaces::NamespaceMap;
 use super::objects::{Configuration, Kind, Object};
@@ -32,7 +33,6 @@ use std::time::Duration;
 /// The finalizer that `nacos-controller` adds to objects.
 const FINALIZER: &str = "nacos.io/dc-finalizer";
 
-/// The state of the config sync thread.
 pub struct Syncer {
     pub api: Api,
     pub namespaces: NamespaceMap,
@@ -41,7 +41,7 @@ pub struct Syncer {
     pub leader: Arc<LeaderTerm>,
     pub scopes: Vec<Scope>,
     pub cache: InformerCache,
-    pub configs: Configs,
+    pub configs: ConfigTracker,
     pub next_scan_ms: u64,
     pub counts: Arc<SyncCounters>,
     /// By resource key.
@@ -58,10 +58,9 @@ pub struct ResourceState {
 }
 
 impl Syncer {
-    /// Runs until the node stops.
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
-            match inbox.recv_timeout(self.wait()) {
+            match inbox.recv_timeout(self.wait_timeout()) {
                 Ok(event) => {
                     self.cache.apply(event, &self.leader, &self.scopes);
                     for event in inbox.try_iter().take(EVENTS_MAX) {
@@ -71,21 +70,21 @@ impl Syncer {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.cache.is_active(&self.leader) && self.work().is_err() {
+            if self.cache.is_active(&self.leader) && self.reconcile_due().is_err() {
                 return;
             }
         }
     }
 
-    fn wait(&self) -> Duration {
+    fn wait_timeout(&self) -> Duration {
         if !self.cache.is_active(&self.leader) {
-            return IDLE;
+            return IDLE_TIMEOUT;
         }
         let next_ms = self.cache.next_due_ms().unwrap_or(u64::MAX).min(self.next_scan_ms);
         Duration::from_millis(next_ms.saturating_sub(self.epoch.elapsed_ms()))
     }
 
-    fn work(&mut self) -> Result<(), Stopped> {
+    fn reconcile_due(&mut self) -> Result<(), Stopped> {
         let now_ms = self.epoch.elapsed_ms();
         if self.next_scan_ms <= now_ms {
             self.next_scan_ms = now_ms + CONFIG_SCAN_INTERVAL.as_millis() as u64;
@@ -110,17 +109,17 @@ impl Syncer {
                 Err(PassError::Stopped) => return Err(Stopped),
                 // The status is left to the other cluster.
                 Err(PassError::OtherCluster(cluster)) => {
-                    let (times, is_new) = self.cache.record_failure(&key, OTHER_CLUSTER);
+                    let (failures, is_new) = self.cache.record_failure(&key, OTHER_CLUSTER);
                     if is_new {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, %cluster, "another nacre cluster syncs this DynamicConfiguration; stopped syncing it");
                     }
                     let (kind, object) = (Kind::Configuration, key.clone());
                     state.problems.insert(Problem { kind, object, reason: OTHER_CLUSTER });
-                    let at_ms = self.epoch.elapsed_ms() + backoff_ms(times);
+                    let at_ms = self.epoch.elapsed_ms() + backoff_ms(failures);
                     self.cache.due.entry(key.clone()).or_insert(at_ms);
                 }
                 Err(PassError::Request(error)) => {
-                    let (times, is_new) = self.cache.record_failure(&key, &error.to_string());
+                    let (failures, is_new) = self.cache.record_failure(&key, &error.to_string());
                     // A version conflict is resolved by the retry.
                     if is_new && error.status != 409 {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, error = %error, "DynamicConfiguration is not in sync");
@@ -128,7 +127,7 @@ impl Syncer {
                     if error.status != 409 && state.problems.is_empty() {
                         state.problems.insert(Problem::error(Kind::Configuration, &key));
                     }
-                    let at_ms = self.epoch.elapsed_ms() + backoff_ms(times);
+                    let at_ms = self.epoch.elapsed_ms() + backoff_ms(failures);
                     self.cache.due.entry(key.clone()).or_insert(at_ms);
                 }
             }
@@ -170,7 +169,7 @@ impl Syncer {
         if status != resource.status {
             put_status(api, Kind::Configuration, metadata, json!(status))?;
         }
-        self.release(api, &metadata.namespace, state)?;
+        self.remove_finalizers(api, &metadata.namespace, state)?;
         match status.phase == SUCCEED {
             true if is_superseded => {
                 Err(ApiError { status: 409, ..ApiError::other("modified concurrently") }.into())
@@ -219,7 +218,7 @@ impl Syncer {
     }
 
     /// Removes the controller's finalizer from terminating objects. Returns the last error.
-    fn release(
+    fn remove_finalizers(
         &self,
         api: &Api,
         namespace: &str,

@@ -189,7 +189,7 @@ impl Watch {
 
     fn parse(&self, mut object: DynamicObject) -> Result<Object, ApiError> {
         object.metadata.managed_fields = None;
-        serde_json::to_value(&object).and_then(|json| self.kind.read(&json)).map_err(|error| {
+        serde_json::to_value(&object).and_then(|json| self.kind.parse(&json)).map_err(|error| {
             let name = object.metadata.name.unwrap_or_default();
             ApiError::other(format!("cannot parse the object '{name}': {error}"))
         })
@@ -235,7 +235,7 @@ impl Watch {
             None => Body::from(self.connection.fetch(request).await?),
             Some(delay) => {
                 sleep(delay).await;
-                let body = self.connection.open(request).await?;
+                let body = self.connection.open_watch(request).await?;
                 self.report_established();
                 body
             }

@@ -5,10 +5,10 @@
 //! `ai_resource_version`, and hides the contents from the config list. Only its AI API lists them.
 
 use super::http::{HttpError, Method, Pair};
-use super::side::{Side, rows, text};
+use super::side::{Server, rows, text};
 use serde_json::Value;
 
-/// Rows on one page; some lists allow no more.
+/// Page size; the maximum of some lists.
 const PAGE_ROWS: &str = "100";
 
 /// A major and a minor version of Nacos.
@@ -74,7 +74,7 @@ const KINDS: [Kind; 5] = [
 
 /// The AI resources that an import does not copy.
 #[derive(Debug, Default)]
-pub struct Remainder {
+pub struct UncopiedResources {
     /// One line for each resource that has versions which the target lacks.
     pub missing: Vec<String>,
     /// Other limits of the import.
@@ -83,15 +83,13 @@ pub struct Remainder {
     pub failures: Vec<String>,
 }
 
-/// Lists what the configs and services of these namespaces do not carry. It only reads.
-///
-/// # Errors
-/// A server is unreachable.
-pub fn remainder<'a>(
-    [source, target]: [&Side; 2],
+/// Lists the AI resources of these namespaces that are not stored as configs or services.
+/// Read-only.
+pub fn find_uncopied<'a>(
+    [source, target]: [&Server; 2],
     namespaces: impl Iterator<Item = &'a str>,
-) -> Result<Remainder, HttpError> {
-    let mut remainder = Remainder::default();
+) -> Result<UncopiedResources, HttpError> {
+    let mut remainder = UncopiedResources::default();
     let release = release(&source.version).unwrap_or_default();
     if release < TABLES_SINCE || source.cluster_id()?.is_some() {
         return Ok(remainder);
@@ -115,10 +113,7 @@ pub fn remainder<'a>(
 }
 
 /// The private MCP servers of a Nacos that has scopes.
-///
-/// # Errors
-/// A request fails.
-pub fn private_servers(side: &Side, namespace: &str) -> Result<Vec<Value>, HttpError> {
+pub fn private_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, HttpError> {
     if release(&side.version).is_none_or(|release| release < KINDS[0].since) {
         return Ok(Vec::new());
     }
@@ -131,9 +126,9 @@ pub fn private_servers(side: &Side, namespace: &str) -> Result<Vec<Value>, HttpE
 impl Kind {
     fn compare(
         &self,
-        [source, target]: [&Side; 2],
+        [source, target]: [&Server; 2],
         namespace: &str,
-        remainder: &mut Remainder,
+        remainder: &mut UncopiedResources,
     ) -> Result<(), HttpError> {
         let all = [("namespaceId", namespace), ("search", "blur")];
         let resources = or_empty(list(source, &format!("{}/list", self.path), &all))?;
@@ -167,7 +162,7 @@ impl Kind {
 }
 
 /// All rows of a list: its pages, a plain array, or the versions in a resource's metadata.
-fn list(side: &Side, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
+fn list(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
     let (path, mut found) = (format!("/v3/admin/ai/{path}"), Vec::new());
     for number in 1_u64.. {
         let number = number.to_string();

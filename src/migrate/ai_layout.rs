@@ -55,7 +55,7 @@ pub fn is_projection(name: &Name) -> bool {
     ConfigClass::from_key(&name.group, &name.data_id) == ConfigClass::Projection
 }
 
-/// Whether the key alone does not rule out that a config belongs to a resource.
+/// Whether a config with this key may belong to a resource.
 pub fn may_be_part(Name { group, data_id, .. }: &Name) -> bool {
     matches!(&**group, AGENT_INDEX_GROUP | "agent-version")
         || !ConfigClass::from_key(group, data_id).is_user()
@@ -71,7 +71,6 @@ pub fn record_name(namespace: &str, id: &str) -> Name {
     Name { namespace, group, data_id: format!("{id}.json") }
 }
 
-/// Whether this is the record of a deleted resource.
 pub fn is_tombstone(record: &Value) -> bool {
     record["versions"].as_array().is_some_and(Vec::is_empty)
 }
@@ -98,9 +97,6 @@ pub struct Layout {
 
 impl Layout {
     /// Reads the records and indexes among `configs`.
-    ///
-    /// # Errors
-    /// `read` fails.
     pub fn read(
         configs: Vec<Row>,
         jobs: usize,

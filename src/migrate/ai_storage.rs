@@ -9,7 +9,7 @@ use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
 use super::configs::{Config, LIST, Listing, Name, PAGE_ROWS, Row};
 use super::http::{HttpError, Method};
 use super::services::ServiceName;
-use super::side::{Side, rows, text};
+use super::side::{Server, rows, text};
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use nacre_shards::config::layout::resource_key;
 use nacre_shards::config::md5::Md5;
@@ -22,7 +22,7 @@ pub fn is_unavailable(error: &HttpError) -> bool {
     matches!(error.status, 403 | 501)
 }
 
-impl Side {
+impl Server {
     /// `None` if the server lacks the path. Release 0.1 reports that like a disabled registry. Its
     /// version is read again, because an upgraded server hides the records from the config API.
     fn if_supported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
@@ -36,9 +36,6 @@ impl Side {
     }
 
     /// The records or the contents of a namespace.
-    ///
-    /// # Errors
-    /// A request fails; see also [`is_unavailable`].
     pub fn internal_configs(&self, namespace: &str, group: &str) -> Result<Vec<Row>, HttpError> {
         let row = |data_id, id, md5, kind| {
             let name = Name { namespace: namespace.to_owned(), group: group.to_owned(), data_id };
@@ -64,7 +61,7 @@ impl Side {
             let paging = [("pageNo", &*page_number), ("pageSize", &*size)];
             let pairs = [[self.tenant(namespace), self.group(group)], paging].concat();
             let list = |path| self.http.json(Method::Get, path, &pairs, &[]);
-            let page = self.if_supported(list(&path))?.map_or_else(|| list(LIST.third), Ok)?;
+            let page = self.if_supported(list(&path))?.map_or_else(|| list(LIST.v3), Ok)?;
             for value in rows(&page, &["pageItems"]) {
                 let [data_id, id, md5, kind] =
                     ["dataId", "id", "md5", "type"].map(|member| text(value, &[member]));
@@ -115,7 +112,7 @@ impl Side {
         Ok(is_private(self)? && !is_private(other)?)
     }
 
-    /// Publishes a config of a resource that has a record. See [`Side::publish`].
+    /// Publishes a config of a resource that has a record. See [`Server::publish`].
     ///
     /// # Errors
     /// A request fails, or the condition does not hold.
@@ -133,9 +130,6 @@ impl Side {
     }
 
     /// Removes a config of a resource that has a record.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn remove_part(&self, name: &Name) -> Result<(), HttpError> {
         let remove = || self.http.json(Method::Delete, STORAGE, &self.name_params(name), &[]);
         match self.is_nacre() && self.if_supported(remove())?.is_some() {

@@ -18,10 +18,10 @@ mod status;
 mod stored;
 mod sweep;
 
-use super::side::Side;
+use super::side::Server;
 use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
-use instances::{Instances, Round, ServiceNames};
+use instances::{InstanceMirror, RoundReport, ServiceNames};
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
 use status::Status;
@@ -35,14 +35,14 @@ use std::{fs, thread};
 pub use stored::RoundError;
 use stored::{StoredReconciler, StoredReport};
 
-/// Time between the beginnings of two rounds.
-const INSTANCES_EVERY_MS: u64 = 400;
-const STORED_EVERY_MS: u64 = 1_000;
-const NAMES_EVERY_MS: u64 = 2_000;
-const STATUS_EVERY_MS: u64 = 200;
+/// Intervals between the starts of consecutive rounds.
+const INSTANCES_INTERVAL_MS: u64 = 400;
+const STORED_INTERVAL_MS: u64 = 1_000;
+const NAMES_INTERVAL_MS: u64 = 2_000;
+const STATUS_INTERVAL_MS: u64 = 200;
 
-/// Time between two lines on standard output.
-const LINE_EVERY_MS: u64 = 5_000;
+/// Interval of the status line on standard output.
+const LINE_INTERVAL_MS: u64 = 5_000;
 
 /// What the bridge neither copies nor compares.
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
@@ -50,7 +50,7 @@ pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases
 
 /// The two servers, and where to report.
 pub struct Bridge<'a> {
-    pub sides: [&'a Side; 2],
+    pub sides: [&'a Server; 2],
     pub options: &'a BridgeOptions,
     pub state: &'a StateDirectory,
     /// Files that always have the latest state, as JSON and as Prometheus metrics.
@@ -61,21 +61,18 @@ pub struct Bridge<'a> {
 
 /// The latest result of each thread.
 #[derive(Default)]
-struct Latest {
+struct LatestResults {
     names: ArcSwapOption<[ServiceNames; 2]>,
-    round: ArcSwapOption<Round>,
+    round: ArcSwapOption<RoundReport>,
     stored: ArcSwapOption<StoredReport>,
 }
 
 impl Bridge<'_> {
     /// Runs until the process ends, or the new server has taken over the old one's address. Copies
     /// stay for up to a minute then, so that a new run of the bridge finds them.
-    ///
-    /// # Errors
-    /// The state directory is unreadable or damaged.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
-        let latest = &Latest::default();
+        let latest = &LatestResults::default();
         thread::scope(|scope| {
             scope.spawn(|| self.list_names(latest));
             scope.spawn(|| self.copy_instances(latest));
@@ -87,20 +84,17 @@ impl Bridge<'_> {
 
     /// Reconciles configs and persistent instances once, or in a dry run only compares them.
     /// Returns the report, and whether the servers are now in sync as far as the options require.
-    ///
-    /// # Errors
-    /// A server is unreachable, or the state directory cannot be used.
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.names(&Default::default());
-        let mut instances = Instances::new(self.sides, self.options.jobs, true, 0);
+        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, true, 0);
         let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
-            let began = self.clock.elapsed_ms();
-            stored.round(round.persistent.clone(), began)?;
-            match (stored.has_more(), stored.is_waiting()) {
+            let start_ms = self.clock.elapsed_ms();
+            stored.round(round.persistent.clone(), start_ms)?;
+            match (stored.has_queued(), stored.has_pending()) {
                 (true, _) => {}
-                (false, true) => self.sleep_until_next(began, STORED_EVERY_MS),
+                (false, true) => self.sleep_until_next(start_ms, STORED_INTERVAL_MS),
                 (false, false) => break,
             }
         }
@@ -119,55 +113,55 @@ impl Bridge<'_> {
         [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
     }
 
-    fn list_names(&self, latest: &Latest) {
+    fn list_names(&self, latest: &LatestResults) {
         loop {
-            let began = self.clock.elapsed_ms();
+            let start_ms = self.clock.elapsed_ms();
             let names = self.names(&latest.names.load_full().unwrap_or_default());
             latest.names.store(Some(Arc::new(names)));
-            self.sleep_until_next(began, NAMES_EVERY_MS);
+            self.sleep_until_next(start_ms, NAMES_INTERVAL_MS);
         }
     }
 
-    fn copy_instances(&self, latest: &Latest) {
+    fn copy_instances(&self, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
-        let mut instances = Instances::new(self.sides, self.options.jobs, false, now());
+        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, false, now());
         loop {
-            let began = now();
+            let start_ms = now();
             if let Some(names) = latest.names.load_full() {
-                let is_one = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
-                let round = instances.round(&names, is_one, began);
-                latest.round.store(Some(Arc::new(Round { took_ms: now() - began, ..round })));
-                self.sleep_until_next(began, INSTANCES_EVERY_MS);
+                let has_one_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
+                let round = instances.round(&names, has_one_id, start_ms);
+                latest
+                    .round
+                    .store(Some(Arc::new(RoundReport { took_ms: now() - start_ms, ..round })));
+                self.sleep_until_next(start_ms, INSTANCES_INTERVAL_MS);
             } else {
-                self.sleep_until_next(began, STATUS_EVERY_MS / 10);
+                self.sleep_until_next(start_ms, STATUS_INTERVAL_MS / 10);
             }
         }
     }
 
-    fn reconcile(&self, mut stored: StoredReconciler<'_>, latest: &Latest) {
+    fn reconcile(&self, mut stored: StoredReconciler<'_>, latest: &LatestResults) {
         loop {
-            let began = self.clock.elapsed_ms();
+            let start_ms = self.clock.elapsed_ms();
             let Some(round) = latest.round.load_full() else {
-                self.sleep_until_next(began, STATUS_EVERY_MS / 10);
+                self.sleep_until_next(start_ms, STATUS_INTERVAL_MS / 10);
                 continue;
             };
-            let error = stored.round(round.persistent.clone(), began).err();
-            let waits_for = error.as_ref().map(ToString::to_string);
-            latest
-                .stored
-                .store(Some(Arc::new(StoredReport { stalled_by: waits_for, ..stored.report() })));
-            if error.is_some() || !stored.has_more() {
-                self.sleep_until_next(began, STORED_EVERY_MS);
+            let error = stored.round(round.persistent.clone(), start_ms).err();
+            let stalled_by = error.as_ref().map(ToString::to_string);
+            latest.stored.store(Some(Arc::new(StoredReport { stalled_by, ..stored.report() })));
+            if error.is_some() || !stored.has_queued() {
+                self.sleep_until_next(start_ms, STORED_INTERVAL_MS);
             }
         }
     }
 
     /// Reports until the bridge ends. Returns the exit code.
-    fn report(&self, latest: &Latest) -> u8 {
+    fn report(&self, latest: &LatestResults) -> u8 {
         let resolve_command = conflicts::resolve_command(self.state);
         let (mut logged, mut line_due_ms) = (HashSet::new(), 0);
         loop {
-            let began = self.clock.elapsed_ms();
+            let start_ms = self.clock.elapsed_ms();
             if let (Some(round), Some(stored)) =
                 (latest.round.load_full(), latest.stored.load_full())
             {
@@ -188,23 +182,23 @@ impl Bridge<'_> {
                     );
                     return u8::from(!stored.conflicts.is_empty());
                 }
-                if began >= line_due_ms {
-                    line_due_ms = began + LINE_EVERY_MS;
+                if start_ms >= line_due_ms {
+                    line_due_ms = start_ms + LINE_INTERVAL_MS;
                     let _ = writeln!(io::stdout(), "{}", status.line());
                 }
             }
-            self.sleep_until_next(began, STATUS_EVERY_MS);
+            self.sleep_until_next(start_ms, STATUS_INTERVAL_MS);
         }
     }
 
     fn status<'s>(
         &'s self,
-        round: &'s Round,
+        round: &'s RoundReport,
         stored: &'s StoredReport,
         resolve_command: &'s str,
     ) -> Status<'s> {
         let (sides, mode, lag_ms) =
-            (self.sides, self.options.mode, round.took_ms + INSTANCES_EVERY_MS);
+            (self.sides, self.options.mode, round.took_ms + INSTANCES_INTERVAL_MS);
         Status { sides, mode, round, stored, lag_ms, resolve_command }
     }
 
@@ -215,7 +209,6 @@ impl Bridge<'_> {
         self.metrics.map_or(Ok(()), |path| replace(path, &status.metrics()))
     }
 
-    /// Sleeps until the next round.
     fn sleep_until_next(&self, start_ms: u64, interval_ms: u64) {
         let next = start_ms + interval_ms;
         thread::sleep(Duration::from_millis(next.saturating_sub(self.clock.elapsed_ms())));

@@ -2,7 +2,7 @@
 
 use super::ai_storage::is_unavailable;
 use super::http::{HttpError, Method, NO_CONTENT_MD5, Pair};
-use super::side::{Generation, PUBLIC, Paths, Side, rows, text};
+use super::side::{ApiVersion, PUBLIC, Paths, Server, rows, text};
 use nacre_node::hooks::encryption;
 use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
 use nacre_shards::config::md5::Md5;
@@ -14,11 +14,11 @@ use std::fmt;
 /// Configs per list page. If a response is too large, the page size is halved.
 pub const PAGE_ROWS: usize = 200;
 
-pub const LIST: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/list" };
-const CONFIG: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config" };
-const BETA: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/beta" };
-const HISTORY: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history/list" };
-const HISTORY_DETAIL: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history" };
+pub const LIST: Paths<'_> = Paths { v1: "/v1/cs/configs", v3: "/v3/admin/cs/config/list" };
+const CONFIG: Paths<'_> = Paths { v1: "/v1/cs/configs", v3: "/v3/admin/cs/config" };
+const BETA: Paths<'_> = Paths { v1: "/v1/cs/configs", v3: "/v3/admin/cs/config/beta" };
+const HISTORY: Paths<'_> = Paths { v1: "/v1/cs/history", v3: "/v3/admin/cs/history/list" };
+const HISTORY_DETAIL: Paths<'_> = Paths { v1: "/v1/cs/history", v3: "/v3/admin/cs/history" };
 
 /// The publisher of the previous versions that an import replays. A config whose current version
 /// has this publisher is incomplete: the next import resumes it, and the bridge never copies it.
@@ -36,7 +36,6 @@ const LINEAGE_ROWS: usize = 500;
 /// The first changes after a revision whose content is read, with one request each.
 const LINEAGE_READS_MAX: usize = 20;
 
-/// The name of a config.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Name {
     pub namespace: String,
@@ -50,7 +49,6 @@ impl fmt::Display for Name {
     }
 }
 
-/// Which configs a listing includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listing {
     Visible,
@@ -107,7 +105,7 @@ impl Config {
         }
         Ok(Self {
             content,
-            kind: kind(&text(value, &["type"])).to_owned(),
+            kind: normalize_type(&text(value, &["type"])).to_owned(),
             app_name: text(value, &["appName"]),
             tags: text(value, &["configTags"]),
             description: text(value, &["desc"]),
@@ -124,13 +122,14 @@ impl Config {
         Md5::digest(&self.content)
     }
 
-    /// What is copied with the content, in a form that is equal on all servers; empty if nothing
-    /// is set. `with_usage`: see [`Side::reports_usage`].
+    /// What is copied with the content, in a form that is equal on all servers; empty if nothing is
+    /// set. `with_usage`: see [`Server::reports_usage`].
     pub fn attributes(&self, with_usage: bool) -> BTreeMap<&'static str, String> {
         let tags: BTreeSet<_> = self.tags.split(',').map(str::trim).collect();
         let tags: Vec<_> = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
         let tags = tags.join(",");
-        let kind = Some(kind(&self.kind)).filter(|kind| *kind != TEXT).unwrap_or_default();
+        let kind =
+            Some(normalize_type(&self.kind)).filter(|kind| *kind != TEXT).unwrap_or_default();
         let (app, description) = (self.app_name.as_str(), self.description.as_str());
         let mut all =
             vec![("type", kind), ("appName", app), ("tags", &tags), ("desc", description)];
@@ -143,7 +142,7 @@ impl Config {
 
     /// Takes the attributes that are not set from `other`.
     pub fn inherit(&mut self, other: &Self) {
-        for (own, inherited) in [
+        for (field, inherited) in [
             (&mut self.app_name, &other.app_name),
             (&mut self.tags, &other.tags),
             (&mut self.description, &other.description),
@@ -151,8 +150,8 @@ impl Config {
             (&mut self.effect, &other.effect),
             (&mut self.schema, &other.schema),
         ] {
-            if own.is_empty() {
-                own.clone_from(inherited);
+            if field.is_empty() {
+                field.clone_from(inherited);
             }
         }
     }
@@ -173,13 +172,13 @@ fn id(row: &Value) -> String {
     row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)
 }
 
-/// Valid config types.
-pub const KINDS: [&str; 8] = [TEXT, "json", "xml", "yaml", "html", "properties", "toml", "unset"];
+pub const CONFIG_TYPES: [&str; 8] =
+    [TEXT, "json", "xml", "yaml", "html", "properties", "toml", "unset"];
 const TEXT: &str = "text";
 
 /// Normalizes a config type as both servers store it; unknown types become `text`.
-fn kind(raw: &str) -> &'static str {
-    KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(raw.trim())).unwrap_or(TEXT)
+fn normalize_type(raw: &str) -> &'static str {
+    CONFIG_TYPES.into_iter().find(|kind| kind.eq_ignore_ascii_case(raw.trim())).unwrap_or(TEXT)
 }
 
 /// The newest history row of a formal config.
@@ -190,16 +189,13 @@ pub struct Revision {
     pub is_deletion: bool,
 }
 
-impl Side {
+impl Server {
     /// Whether it returns a config's `use`, `effect` and `schema`. Nacos 3.x does not.
     pub fn reports_usage(&self) -> bool {
-        self.is_nacre() || self.generation == Generation::First
+        self.is_nacre() || self.generation == ApiVersion::V1
     }
 
     /// Calls `page` with each page of a namespace's configs and the total count.
-    ///
-    /// # Errors
-    /// The server is unreachable, or `page` fails.
     pub fn each_config<E: From<HttpError>>(
         &self,
         namespace: &str,
@@ -244,9 +240,6 @@ impl Side {
     }
 
     /// One page of configs, and the namespace's total count.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn config_page(
         &self,
         namespace: &str,
@@ -295,7 +288,7 @@ impl Side {
                 Some(md5) => md5,
                 None => self.stored_md5(&name)?,
             };
-            let kind = value["type"].as_str().map(|given| kind(given).to_owned());
+            let kind = value["type"].as_str().map(|raw| normalize_type(raw).to_owned());
             found.push(Row { name, id: id(value), md5, kind });
         }
         Ok((found, total))
@@ -312,12 +305,9 @@ impl Side {
 
     /// The namespaces that have configs, including those that were never created. Empty if the
     /// server does not search across namespaces; only the blur search of 1.x and 2.x does.
-    ///
-    /// # Errors
-    /// The server is unreachable.
     pub fn config_namespaces(&self) -> Result<BTreeSet<String>, HttpError> {
         let mut found = BTreeSet::new();
-        if self.generation == Generation::Third {
+        if self.generation == ApiVersion::V3 {
             return Ok(found);
         }
         let listed = self.each_config(ALL_NAMESPACES, Listing::Visible, &mut |rows, _| {
@@ -332,9 +322,6 @@ impl Side {
 
     /// The number of configs that Nacos 1.x or 2.x stores under the literal tenant `public`, which
     /// is not its default namespace.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn literal_public_configs(&self) -> Result<u64, HttpError> {
         let names = [("dataId", ""), ("group", ""), ("tenant", PUBLIC)];
         let first = [("search", "blur"), ("pageNo", "1"), ("pageSize", "1")];
@@ -348,17 +335,11 @@ impl Side {
     }
 
     /// A config with its attributes; `None` if it does not exist.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }
 
     /// The id of a config's row in the server's store.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
         Ok(self.detail(name)?.as_ref().map(id))
     }
@@ -368,22 +349,19 @@ impl Side {
             return optional(Ok(value));
         }
         let mut pairs = self.name_params(name).to_vec();
-        if self.generation == Generation::First {
+        if self.generation == ApiVersion::V1 {
             pairs.push(("show", "all"));
         }
         optional(self.get(CONFIG, &pairs))
     }
 
     /// The beta release of a config and its client addresses.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, HttpError> {
         if is_internal_group(&name.group) {
             return Ok(None);
         }
         let mut pairs = self.name_params(name).to_vec();
-        if self.generation == Generation::First {
+        if self.generation == ApiVersion::V1 {
             pairs.push(("beta", "true"));
         }
         let Some(value) = optional(self.get(BETA, &pairs))? else { return Ok(None) };
@@ -397,13 +375,9 @@ impl Side {
         Ok(Some((Config::from_response(name, &value)?, addresses)))
     }
 
-    /// Stops the beta release of a config.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn stop_beta(&self, name: &Name) -> Result<(), HttpError> {
         let mut pairs = self.name_params(name).to_vec();
-        if self.generation == Generation::First {
+        if self.generation == ApiVersion::V1 {
             pairs.push(("beta", "true"));
         }
         self.http.json(Method::Delete, BETA.select(self.generation), &pairs, &[]).map(drop)
@@ -412,9 +386,6 @@ impl Side {
     /// Publishes a config, or with `beta` a release for these addresses, on the condition that the
     /// server's md5 is `replaces`, or that it has no such config. Nacos before 2.3 ignores the
     /// condition. Without `user` the server records the one that is logged in.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`]; the server rejects the config.
     pub fn publish(
         &self,
         name: &Name,
@@ -434,8 +405,8 @@ impl Side {
         beta: Option<&str>,
     ) -> Result<(), HttpError> {
         let (tags, user) = match self.generation {
-            Generation::First => ("config_tags", "src_user"),
-            Generation::Third => ("configTags", "srcUser"),
+            ApiVersion::V1 => ("config_tags", "src_user"),
+            ApiVersion::V3 => ("configTags", "srcUser"),
         };
         let mut pairs = self.name_params(name).to_vec();
         pairs.push(("content", &config.content));
@@ -466,10 +437,6 @@ impl Side {
         }
     }
 
-    /// Removes a config.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn remove_config(&self, name: &Name) -> Result<(), HttpError> {
         let path = CONFIG.select(self.generation);
         self.http.json(Method::Delete, path, &self.name_params(name), &[]).map(drop)
@@ -483,9 +450,6 @@ impl Side {
     }
 
     /// The newest history row of a formal config.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn revision(&self, name: &Name) -> Result<Revision, HttpError> {
         let page = self.history(name, REVISION_ROWS)?;
         let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
@@ -496,10 +460,7 @@ impl Side {
     }
 
     /// Whether one of the first history rows after the revision `since` has this content.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
-    pub fn has_held(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
+    pub fn had_content(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
         let page = self.history(name, LINEAGE_ROWS)?;
         let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
         let later = formal.rev().map(id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
@@ -521,12 +482,9 @@ impl Side {
     }
 
     /// Up to `limit` previous versions of a config, oldest first.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn previous_versions(&self, name: &Name, limit: usize) -> Result<Vec<Config>, HttpError> {
         let page = self.history(name, limit)?;
-        let mut former = Vec::new();
+        let mut versions = Vec::new();
         for row in rows(&page, &["pageItems"]).iter().rev() {
             // An insert row has the new content; an update row has the replaced content.
             let operation = text(row, &["opType"]);
@@ -538,13 +496,13 @@ impl Side {
                 serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
             // A version whose stored form cannot be restored is left out of the copied history.
             let Ok(mut config) = Config::from_response(name, &value) else { continue };
-            config.kind = kind(&text(&extended, &["type"])).to_owned();
+            config.kind = normalize_type(&text(&extended, &["type"])).to_owned();
             REPLAY_USER.clone_into(&mut config.user);
             if !config.content.trim().is_empty() {
-                former.push(config);
+                versions.push(config);
             }
         }
-        Ok(former)
+        Ok(versions)
     }
 }
 

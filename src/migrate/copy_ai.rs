@@ -7,12 +7,12 @@ use super::ai_layout::{self, Layout, ResourceId, Stage};
 use super::ai_storage::is_unavailable;
 use super::configs::{Config, Listing, Name, Row};
 use super::copy_configs::{Copier, CopyStats, Policy, STOPPED};
-use super::copy_services::{self, Writer};
+use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
 use super::parallel;
 use super::services::ServiceName;
-use super::side::Side;
+use super::side::Server;
 use super::source::Source;
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ impl Resource {
 
 /// The AI resources of one namespace.
 #[derive(Debug, Default)]
-pub struct Resources {
+pub struct AiResources {
     namespace: String,
     source: Layout,
     target: Layout,
@@ -48,19 +48,16 @@ pub struct Resources {
     unavailable: Option<String>,
 }
 
-impl Resources {
+impl AiResources {
     /// Finds the resources of both sides, and their conflicts.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn compare(
         source: &Source,
-        target: &Side,
+        target: &Server,
         namespace: &str,
         jobs: usize,
     ) -> Result<Self, HttpError> {
-        let keep = |kept: &mut Vec<Row>, rows: Vec<Row>| {
-            kept.extend(rows.into_iter().filter(|it| ai_layout::is_registry_group(&it.name.group)));
+        let keep = |out: &mut Vec<Row>, rows: Vec<Row>| {
+            out.extend(rows.into_iter().filter(|it| ai_layout::is_registry_group(&it.name.group)));
             Ok::<(), HttpError>(())
         };
         let (mut from, mut to) = (Vec::new(), Vec::new());
@@ -85,9 +82,9 @@ impl Resources {
         Ok(this)
     }
 
-    /// Finds out whether both servers serve their records.
-    fn check_records(&mut self, source: &Source, target: &Side) -> Result<(), HttpError> {
-        let check = |side: &Side| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
+    /// Checks whether both servers serve their records.
+    fn check_records(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
+        let check = |side: &Server| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
             Err(error) if is_unavailable(&error) => {
                 Ok(Some(format!("{}: {error}", ai_layout::UNAVAILABLE)))
             }
@@ -102,7 +99,7 @@ impl Resources {
     }
 
     /// Leaves out the resources that would lose their scope.
-    fn check_scopes(&mut self, target: &Side) {
+    fn check_scopes(&mut self, target: &Server) {
         for (id, resource) in &mut self.all {
             let is_private = self.source.records.get(id).is_some_and(|it| it["scope"] == "PRIVATE");
             let exposure = (is_private && !target.is_nacre()).then(|| PRIVATE.to_owned());
@@ -141,8 +138,8 @@ impl Resources {
 
     fn compare_services(
         &mut self,
-        source: &Side,
-        target: &Side,
+        source: &Server,
+        target: &Server,
         jobs: usize,
     ) -> Result<(), HttpError> {
         let mut names = source.services(&self.namespace)?;
@@ -320,7 +317,7 @@ impl Resources {
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
         if let Some(source) = copier.source.server() {
             let Copier { target, state, excluded, .. } = *copier;
-            let writer = Some(Writer { policy: Policy::Skip, state, excluded });
+            let writer = Some(WriteOptions { policy: Policy::Skip, state, excluded });
             for name in &resource.services {
                 copier.with_retries(|| copy_services::sync_one(source, target, name, writer))?;
             }
@@ -353,7 +350,7 @@ fn changed(name: &Name) -> HttpError {
 /// A request fails, or the config has changed on a server.
 pub fn copy_config(
     config: Option<Config>,
-    target: &Side,
+    target: &Server,
     Row { name, md5, .. }: &Row,
     replaced: Option<&Row>,
     has_record: bool,
@@ -375,7 +372,7 @@ pub fn copy_config(
 }
 
 /// Removes the configs of a rejected resource in reverse order, unless a client has changed one.
-fn roll_back(target: &Side, written: &[&Row], has_record: bool) -> Result<(), HttpError> {
+fn roll_back(target: &Server, written: &[&Row], has_record: bool) -> Result<(), HttpError> {
     for row in written {
         if target.config(&row.name)?.is_some_and(|it| it.md5() != row.md5) {
             return Ok(());

@@ -1,13 +1,13 @@
 //! Compares the configs of a namespace, and copies those that are missing or differ.
 
 use super::configs::{Config, Name, REPLAY_USER, Row};
-use super::copy_ai::Resources;
+use super::copy_ai::AiResources;
 use super::http::HttpError;
 use super::index::{Index, State};
 use super::item::Item;
 use super::parallel;
 use super::progress::Progress;
-use super::side::Side;
+use super::side::Server;
 use super::source::Source;
 use super::state::{StateDirectory, write_record};
 use serde_json::json;
@@ -30,7 +30,7 @@ pub const LISTED_MAX: usize = 20;
 pub const STOPPED: &str = "stopped by a signal; run the import again to continue";
 
 /// Retry delays while a server is unavailable.
-const RETRIES_MS: [u64; 5] = [100, 500, 2_000, 5_000, 10_000];
+const RETRY_DELAYS_MS: [u64; 5] = [100, 500, 2_000, 5_000, 10_000];
 
 /// The result of comparing the configs of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -107,10 +107,9 @@ pub struct CopyStats {
     pub rejections: u64,
 }
 
-/// Copies configs between two servers.
 pub struct Copier<'a> {
     pub source: &'a Source,
-    pub target: &'a Side,
+    pub target: &'a Server,
     pub policy: Policy,
     /// Maximum concurrent requests.
     pub jobs: usize,
@@ -121,7 +120,7 @@ pub struct Copier<'a> {
     /// Items that are not copied, because they were deleted on the target.
     pub excluded: &'a BTreeSet<Item>,
     /// The namespace's AI resources, whose configs are not copied one by one.
-    pub ai: &'a Resources,
+    pub ai: &'a AiResources,
     /// Where replaced content is logged, if the directory is usable.
     pub state: Option<&'a StateDirectory>,
     /// Whether a stop signal was received. A config in progress is finished first.
@@ -151,7 +150,6 @@ pub fn log_write(
     logged.unwrap_or(Ok(())).map_err(|error| HttpError::rejected(error.to_string()))
 }
 
-/// What was copied for one config.
 #[derive(Debug, Clone, Copy, Default)]
 struct CopyOutcome {
     copied: bool,
@@ -186,9 +184,6 @@ impl Copier<'_> {
     }
 
     /// Compares the configs of a namespace, and with `betas` their beta releases.
-    ///
-    /// # Errors
-    /// A server does not answer, or rejects the list.
     pub fn compare(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
         let mut diff = ConfigDiff::default();
         let target_only = self.each_page(namespace, |rows| {
@@ -249,7 +244,7 @@ impl Copier<'_> {
 
     fn is_equal(&self, name: &Name, config: &Config, existing: &Config) -> bool {
         let source = self.source.server();
-        let with_usage = source.is_none_or(Side::reports_usage) && self.target.reports_usage();
+        let with_usage = source.is_none_or(Server::reports_usage) && self.target.reports_usage();
         // A file has the plain text of what the target stores encrypted.
         let is_decrypted = || source.is_none() && config.content == existing.plain_text(name);
         (config.content == existing.content || is_decrypted())
@@ -279,16 +274,16 @@ impl Copier<'_> {
         copied: &mut CopyStats,
     ) -> Result<(), HttpError> {
         let copy_page = |rows: Vec<Listed>| {
-            let done =
+            let result =
                 parallel::each(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
                     true => Err(HttpError::no_response(STOPPED)),
                     false => self.with_retries(|| self.copy_one(name, *state)),
                 });
-            for ((name, _), done) in rows.iter().zip(done) {
-                match done {
-                    Ok(done) => {
-                        copied.configs += u64::from(done.copied);
-                        copied.betas += u64::from(done.beta);
+            for ((name, _), result) in rows.iter().zip(result) {
+                match result {
+                    Ok(result) => {
+                        copied.configs += u64::from(result.copied);
+                        copied.betas += u64::from(result.beta);
                     }
                     Err(error) if error.is_retryable() => return Err(error),
                     Err(error) => {
@@ -306,27 +301,29 @@ impl Copier<'_> {
     }
 
     fn copy_one(&self, name: &Name, listed: Option<State>) -> Result<CopyOutcome, HttpError> {
-        let mut done = CopyOutcome::default();
-        let is_wanted = |state| {
+        let mut outcome = CopyOutcome::default();
+        let should_copy = |state| {
             state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
         let listed = listed.filter(|_| !self.ai.has_config(name));
         // Only attributes can differ then, and only an overwrite replaces them.
         let listed = listed.filter(|it| *it != State::Equal || self.policy == Policy::Overwrite);
-        if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(is_wanted) {
-            done.copied = self.copy_formal(name)?;
+        if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(should_copy)
+        {
+            outcome.copied = self.copy_formal(name)?;
         }
         let is_excluded = self.excluded.contains(&Item::Beta(name.clone()));
-        if let Some(beta) = self.beta(name)?.filter(|beta| !is_excluded && is_wanted(beta.state)) {
+        if let Some(beta) = self.beta(name)?.filter(|beta| !is_excluded && should_copy(beta.state))
+        {
             if let Some(replaced) = &beta.existing {
                 log_write(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
             }
             let replaces = beta.existing.and_then(|(config, _)| config.server_md5);
             self.target.publish(name, &beta.config, replaces, Some(&beta.addresses))?;
-            done.beta = true;
+            outcome.beta = true;
         }
-        Ok(done)
+        Ok(outcome)
     }
 
     /// Each write is conditional on the one before it, so a concurrent publish is never replaced.
@@ -370,7 +367,7 @@ impl Copier<'_> {
 
     /// Retries on transient errors, such as a server restart or a full queue.
     pub fn with_retries<T>(&self, work: impl Fn() -> Result<T, HttpError>) -> Result<T, HttpError> {
-        for pause in RETRIES_MS {
+        for pause in RETRY_DELAYS_MS {
             match work() {
                 Err(error) if error.is_retryable() => thread::sleep(Duration::from_millis(pause)),
                 done => return done,

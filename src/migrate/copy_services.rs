@@ -1,20 +1,20 @@
 //! Compares persistent instances and service settings, and copies those that are missing or differ.
 //! Ephemeral instances are excluded: their clients or the bridge register them.
 
-use super::copy_ai::Resources;
+use super::copy_ai::AiResources;
 use super::copy_configs::{LISTED_MAX, Policy, log_write};
 use super::http::HttpError;
 use super::index::State;
 use super::item::Item;
 use super::parallel;
 use super::services::{Cluster, Instance, Service, ServiceName};
-use super::side::Side;
+use super::side::Server;
 use super::state::StateDirectory;
 use serde_json::json;
 use std::collections::BTreeSet;
 
 /// Services whose data are in memory at a time.
-const CHUNK: usize = 200;
+const CHUNK_SERVICES: usize = 200;
 
 /// The result of comparing the services of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,7 +25,6 @@ pub struct ServiceDiff {
     pub differing: u64,
     /// Persistent instances of those services.
     pub instances: u64,
-    /// Ephemeral instances.
     pub ephemeral: u64,
     /// Ephemeral instances that are offline or have a non-default weight.
     pub overridden: u64,
@@ -89,13 +88,13 @@ fn is_stored(service: &Service) -> bool {
 }
 
 fn has_same_settings(service: &Service, existing: &Service) -> bool {
-    service.has_settings_of(existing)
+    service.has_same_settings(existing)
         && service.clusters.iter().all(|cluster| *cluster == existing.cluster(&cluster.name))
 }
 
 /// Whether `existing` has an equal persistent instance.
 fn has_equal(instance: &Instance, existing: &Service) -> bool {
-    counterpart(instance, existing).is_some_and(|other| other.has_values_of(instance))
+    counterpart(instance, existing).is_some_and(|other| other.has_same_values(instance))
 }
 
 fn counterpart<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Instance> {
@@ -110,19 +109,16 @@ fn state(service: &Service, existing: Option<&Service>) -> State {
         return State::Equal;
     }
     let differs =
-        |it: &Instance| counterpart(it, existing).is_some_and(|other| !other.has_values_of(it));
+        |it: &Instance| counterpart(it, existing).is_some_and(|other| !other.has_same_values(it));
     let replaces = !is_same && existing.has_settings() || persistent(service).any(differs);
     if replaces { State::Differs } else { State::Missing }
 }
 
 /// Whether the target has nothing under this name that the source's service lacks or contradicts.
 /// `None` if the source's service has nothing to copy.
-///
-/// # Errors
-/// A request fails.
 pub fn is_compatible(
-    source: &Side,
-    target: &Side,
+    source: &Server,
+    target: &Server,
     name: &ServiceName,
 ) -> Result<Option<bool>, HttpError> {
     let found = sync_one(source, target, name, None)?.filter(|(service, _)| is_stored(service));
@@ -136,9 +132,8 @@ pub fn is_compatible(
     Ok(Some(!differs && existing.instances.iter().all(is_shared)))
 }
 
-/// How services are written.
 #[derive(Clone, Copy)]
-pub struct Writer<'a> {
+pub struct WriteOptions<'a> {
     pub policy: Policy,
     pub state: Option<&'a StateDirectory>,
     /// Items that are not copied, because they were deleted on the target.
@@ -147,27 +142,24 @@ pub struct Writer<'a> {
 
 /// Compares the services of a namespace, and copies them if there is a `writer`. Also returns the
 /// rejected services.
-///
-/// # Errors
-/// A server does not answer.
-pub fn services(
-    source: &Side,
-    target: &Side,
+pub fn sync_namespace(
+    source: &Server,
+    target: &Server,
     namespace: &str,
-    ai: &Resources,
+    ai: &AiResources,
     jobs: usize,
-    writer: Option<Writer<'_>>,
+    writer: Option<WriteOptions<'_>>,
 ) -> Result<(ServiceDiff, Vec<String>), HttpError> {
     let (mut diff, mut rejected) = (ServiceDiff::default(), Vec::new());
     let mut names = source.services(namespace)?;
     names.retain(|name| !ai.omits_service(name));
-    for names in names.chunks(CHUNK) {
-        let done = parallel::each(names, jobs, |name| sync_one(source, target, name, writer));
-        for (name, done) in names.iter().zip(done) {
-            match done {
+    for names in names.chunks(CHUNK_SERVICES) {
+        let result = parallel::each(names, jobs, |name| sync_one(source, target, name, writer));
+        for (name, result) in names.iter().zip(result) {
+            match result {
                 // It was removed after it was listed.
                 Ok(None) => {}
-                Ok(Some((service, there))) => diff.count(&service, there.as_ref()),
+                Ok(Some((service, existing))) => diff.count(&service, existing.as_ref()),
                 Err(error) if error.is_retryable() => return Err(error),
                 Err(error) => rejected.push(format!("service {name}: {error}")),
             }
@@ -179,10 +171,10 @@ pub fn services(
 /// Compares one service, and copies it if there is a `writer`. Returns the source's service and the
 /// target's previous one.
 pub fn sync_one(
-    source: &Side,
-    target: &Side,
+    source: &Server,
+    target: &Server,
     name: &ServiceName,
-    writer: Option<Writer<'_>>,
+    writer: Option<WriteOptions<'_>>,
 ) -> Result<Option<(Service, Option<Service>)>, HttpError> {
     let Some(service) = source.service(name)? else { return Ok(None) };
     if !is_stored(&service) {
@@ -190,17 +182,17 @@ pub fn sync_one(
     }
     let existing = target.service(name)?;
     let state = state(&service, existing.as_ref());
-    let is_wanted = |writer: &Writer<'_>| {
+    let should_copy = |writer: &WriteOptions<'_>| {
         state == State::Missing || state == State::Differs && writer.policy == Policy::Overwrite
     };
-    if let Some(writer) = writer.filter(is_wanted) {
+    if let Some(writer) = writer.filter(should_copy) {
         copy_settings(target, &service, existing.as_ref())?;
         for instance in persistent(&service) {
             let item = Item::Instance(name.clone(), instance.key());
             match existing.as_ref().and_then(|existing| counterpart(instance, existing)) {
                 None if writer.excluded.contains(&item) => {}
                 None => target.register(name, instance)?,
-                Some(replaced) if replaced.has_values_of(instance) => {}
+                Some(replaced) if replaced.has_same_values(instance) => {}
                 Some(replaced) => {
                     log_write(writer.state, "update", &item, &json!(replaced))?;
                     target.replace_persistent(name, instance, true)?;
@@ -213,11 +205,8 @@ pub fn sync_one(
 
 /// Copies the settings of a service and its clusters. Call it before registering instances, so that
 /// their first health check uses these settings.
-///
-/// # Errors
-/// A request fails.
 pub fn copy_settings(
-    target: &Side,
+    target: &Server,
     service: &Service,
     existing: Option<&Service>,
 ) -> Result<(), HttpError> {

@@ -2,14 +2,14 @@
 
 use super::ai;
 use super::configs::Name;
-use super::copy_ai::Resources;
+use super::copy_ai::AiResources;
 use super::copy_configs::{self, Copier, CopyStats, LISTED_MAX, Policy, STOPPED};
-use super::copy_services::{self, Writer};
+use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
 use super::progress::Progress;
 use super::removed;
-use super::side::{Generation, Namespace, PUBLIC, Side};
+use super::side::{ApiVersion, Namespace, PUBLIC, Server};
 use super::source::Source;
 use super::state::{ImportedItems, StateDirectory};
 use super::users::{Accounts, TargetNode};
@@ -17,7 +17,6 @@ use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// What to import, and how.
 #[derive(Debug, Clone)]
 pub struct ImportOptions {
     pub policy: Policy,
@@ -35,10 +34,9 @@ pub struct ImportOptions {
     pub deletions_max: usize,
 }
 
-/// An import between two servers.
 pub struct Import<'a> {
     pub source: &'a Source,
-    pub target: &'a Side,
+    pub target: &'a Server,
     pub options: &'a ImportOptions,
     /// The new node's data directory, which is needed to import password hashes.
     pub node: Option<TargetNode>,
@@ -59,7 +57,7 @@ pub struct ImportPlan {
     services: copy_services::ServiceDiff,
     accounts: Accounts,
     /// The AI resources of each of `namespaces`.
-    ai: BTreeMap<String, Resources>,
+    ai: BTreeMap<String, AiResources>,
     /// What cannot be imported, and what to do instead.
     unsupported: Vec<String>,
     /// AI resources that the target lacks and no import can copy. The import is incomplete then.
@@ -97,26 +95,23 @@ impl ImportPlan {
     }
 
     fn ai_conflicts(&self) -> Vec<String> {
-        self.ai.values().flat_map(Resources::conflicts).collect()
+        self.ai.values().flat_map(AiResources::conflicts).collect()
     }
 
     fn ai_scope_errors(&self) -> Vec<String> {
-        self.ai.values().flat_map(Resources::scope_errors).collect()
+        self.ai.values().flat_map(AiResources::scope_errors).collect()
     }
 }
 
 impl Import<'_> {
     /// Compares both sides.
-    ///
-    /// # Errors
-    /// A server is unreachable or denies this user access.
     pub fn plan(&self) -> Result<ImportPlan, HttpError> {
         self.check_distinct()?;
         let mut plan = ImportPlan::default();
         let (namespaces, existing) = (self.namespaces()?, self.target.namespaces()?);
         for namespace in namespaces {
             let id = &namespace.id;
-            let compared = Resources::compare(self.source, self.target, id, self.options.jobs)
+            let compared = AiResources::compare(self.source, self.target, id, self.options.jobs)
                 .and_then(|ai| Ok((self.compare_namespace(id, &ai, true)?, ai)));
             match compared {
                 Ok(((configs, services, failures), ai)) => {
@@ -166,13 +161,14 @@ impl Import<'_> {
     fn compare_namespace(
         &self,
         id: &str,
-        ai: &Resources,
+        ai: &AiResources,
         betas: bool,
     ) -> Result<(copy_configs::ConfigDiff, copy_services::ServiceDiff, Vec<String>), HttpError>
     {
         let mut configs = self.copier(&BTreeSet::new(), ai).compare(id, betas)?;
-        let compare =
-            |source| copy_services::services(source, self.target, id, ai, self.options.jobs, None);
+        let compare = |source| {
+            copy_services::sync_namespace(source, self.target, id, ai, self.options.jobs, None)
+        };
         let (services, mut failures) =
             self.source.server().map(compare).transpose()?.unwrap_or_default();
         failures.append(&mut configs.failures);
@@ -183,7 +179,7 @@ impl Import<'_> {
     /// the users, roles and permissions of the source and the target, if both list them.
     fn plan_removals(
         &self,
-        source: &Side,
+        source: &Server,
         accounts: Option<&[BTreeSet<Item>; 2]>,
         plan: &mut ImportPlan,
     ) -> Result<(), HttpError> {
@@ -294,9 +290,9 @@ impl Import<'_> {
         self.save(&imported)
     }
 
-    fn plan_ai(&self, source: &Side, plan: &mut ImportPlan) -> Result<(), HttpError> {
+    fn plan_ai(&self, source: &Server, plan: &mut ImportPlan) -> Result<(), HttpError> {
         let namespaces = plan.namespaces.iter().map(|namespace| &*namespace.id);
-        let remainder = ai::remainder([source, self.target], namespaces)?;
+        let remainder = ai::find_uncopied([source, self.target], namespaces)?;
         plan.ai_missing = remainder.missing;
         plan.unsupported.extend(remainder.notes);
         plan.failures.extend(remainder.failures);
@@ -304,12 +300,12 @@ impl Import<'_> {
     }
 
     /// Lists what no import can find, and checks whether the source's tokens are valid here.
-    fn plan_limits(&self, source: &Side, plan: &mut ImportPlan) {
+    fn plan_limits(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
         plan.unsupported.push(beta.to_owned());
         plan.unsupported.push("tag releases of configs: no API lists them".to_owned());
-        if source.generation == Generation::Third {
+        if source.generation == ApiVersion::V3 {
             let text = "namespaces that were never created: Nacos 3.x may not list them; specify \
                         them with --namespace";
             plan.unsupported.push(text.to_owned());
@@ -318,7 +314,7 @@ impl Import<'_> {
             plan.unsupported.push(text.to_owned());
         }
         // nacre itself writes such rows to a shared database.
-        if source.generation == Generation::First && !self.target.has_database {
+        if source.generation == ApiVersion::V1 && !self.target.has_database {
             match source.literal_public_configs() {
                 Ok(0) => {}
                 Ok(count) => plan.unsupported.push(format!(
@@ -352,7 +348,7 @@ impl Import<'_> {
     }
 
     /// Users are left out if a server does not list them.
-    fn plan_accounts(&self, source: &Side, plan: &mut ImportPlan) -> Option<[BTreeSet<Item>; 2]> {
+    fn plan_accounts(&self, source: &Server, plan: &mut ImportPlan) -> Option<[BTreeSet<Item>; 2]> {
         let both = Accounts::load(source).and_then(|from| Ok((from, Accounts::load(self.target)?)));
         let (mut from, existing) = match both {
             Ok(both) => both,
@@ -404,21 +400,21 @@ impl Import<'_> {
         let mut used = side.service_namespaces()?;
         used.extend(side.config_namespaces()?);
         used.extend(self.options.beta_only.iter().map(|name| name.namespace.clone()));
-        used.retain(|id| !found.iter().any(|one| one.id == *id));
+        used.retain(|id| !found.iter().any(|it| it.id == *id));
         found.extend(used.iter().map(|id| named(id)));
         for id in selected {
-            if found.iter().any(|one| one.id == *id) {
+            if found.iter().any(|it| it.id == *id) {
                 continue;
             }
             if side.config_page(id, 1, 1)?.1 == 0 && side.services(id)?.is_empty() {
-                let known: Vec<_> = found.iter().map(|one| &*one.id).collect();
+                let available: Vec<_> = found.iter().map(|it| &*it.id).collect();
                 let text =
-                    format!("namespace {id} does not exist; available: {}", known.join(", "));
+                    format!("namespace {id} does not exist; available: {}", available.join(", "));
                 return Err(HttpError::rejected(text));
             }
             found.push(named(id));
         }
-        found.retain(|one| selected.is_empty() || selected.contains(&one.id));
+        found.retain(|it| selected.is_empty() || selected.contains(&it.id));
         Ok(found)
     }
 
@@ -426,7 +422,7 @@ impl Import<'_> {
         if (self.is_stopped)() { Err(HttpError::no_response(STOPPED)) } else { Ok(()) }
     }
 
-    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>, ai: &'c Resources) -> Copier<'c> {
+    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>, ai: &'c AiResources) -> Copier<'c> {
         Copier {
             excluded,
             ai,
@@ -476,10 +472,11 @@ impl Import<'_> {
         let mut text = format!("{}\n", progress.end());
         let ImportOptions { policy, jobs, .. } = *self.options;
         if let Some(source) = self.source.server() {
-            let writer = Some(Writer { policy, state: self.state, excluded: &plan.excluded });
+            let writer = Some(WriteOptions { policy, state: self.state, excluded: &plan.excluded });
             for (id, ai) in &plan.ai {
                 self.check_signal()?;
-                let copied = copy_services::services(source, self.target, id, ai, jobs, writer);
+                let copied =
+                    copy_services::sync_namespace(source, self.target, id, ai, jobs, writer);
                 isolate(id, copied.map(|(_, rejected)| rejected))?;
             }
         }
@@ -491,7 +488,7 @@ impl Import<'_> {
             writeln!(text, "copied: {} configs, {} beta releases", copied.configs, copied.betas);
         let rejections = copied.rejections + rejected.len() as u64;
         rejected.extend(copied.rejected);
-        list(&mut text, &format!("rejected by the new server: {rejections}"), &rejected);
+        append_section(&mut text, &format!("rejected by the new server: {rejections}"), &rejected);
         let (is_complete, absent) = self.compare(plan, &mut text)?;
         self.save_copied(plan, &absent, rejections > 0)?;
         let count =
@@ -531,15 +528,15 @@ impl Import<'_> {
             "services with persistent instances or settings: {} equal, {} differ, {} missing",
             services.equal, services.differing, services.missing
         );
-        let named: Vec<_> = configs.examples.into_iter().chain(services.examples).collect();
-        list(text, "different:", &named);
-        list(text, "failed:", &failures);
-        let lacks = configs.differing + configs.missing + services.differing + services.missing;
+        let examples: Vec<_> = configs.examples.into_iter().chain(services.examples).collect();
+        append_section(text, "different:", &examples);
+        append_section(text, "failed:", &failures);
+        let mismatches =
+            configs.differing + configs.missing + services.differing + services.missing;
         let absent = configs.absent.into_iter().chain(services.absent).collect();
-        Ok((lacks == 0 && failures.is_empty(), absent))
+        Ok((mismatches == 0 && failures.is_empty(), absent))
     }
 
-    /// Formats the plan for display.
     pub fn render_plan(&self, plan: &ImportPlan) -> String {
         let from = match self.source {
             Source::Server(side) => {
@@ -575,14 +572,14 @@ impl Import<'_> {
              them",
             services.ephemeral
         );
-        let named: Vec<_> = configs.examples.iter().chain(&services.examples).cloned().collect();
-        list(&mut text, "different on the new server:", &named);
+        let examples: Vec<_> = configs.examples.iter().chain(&services.examples).cloned().collect();
+        append_section(&mut text, "different on the new server:", &examples);
         let removed: Vec<_> = plan.removed.iter().map(ToString::to_string).collect();
-        list(&mut text, "removed on the old server since an earlier import:", &removed);
+        append_section(&mut text, "removed on the old server since an earlier import:", &removed);
         let deleted: Vec<_> = plan.deleted.iter().map(ToString::to_string).collect();
-        list(&mut text, "deleted on the new server since an earlier import:", &deleted);
-        list(&mut text, "failed:", &plan.failures);
-        list(&mut text, "cannot be imported:", &plan.unsupported);
+        append_section(&mut text, "deleted on the new server since an earlier import:", &deleted);
+        append_section(&mut text, "failed:", &plan.failures);
+        append_section(&mut text, "cannot be imported:", &plan.unsupported);
         // Not shortened: the operator has to publish each of them.
         if !plan.ai_missing.is_empty() {
             text.push_str(
@@ -598,8 +595,12 @@ impl Import<'_> {
             );
             let _ = writeln!(text, "  {}", conflicts.join("\n  "));
         }
-        list(&mut text, "AI resources that would lose their scope:", &plan.ai_scope_errors());
-        list(&mut text, "warning:", &plan.warnings);
+        append_section(
+            &mut text,
+            "AI resources that would lose their scope:",
+            &plan.ai_scope_errors(),
+        );
+        append_section(&mut text, "warning:", &plan.warnings);
         text
     }
 }
@@ -614,7 +615,7 @@ fn abbreviate(names: &[&str]) -> String {
     }
 }
 
-fn list(text: &mut String, title: &str, lines: &[String]) {
+fn append_section(text: &mut String, title: &str, lines: &[String]) {
     if lines.is_empty() {
         return;
     }

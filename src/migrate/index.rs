@@ -1,8 +1,8 @@
 //! A compact in-memory index of a server's configs: 40 bytes per config of one namespace.
 
-use super::configs::{KINDS, Listing, Name};
+use super::configs::{CONFIG_TYPES, Listing, Name};
 use super::http::HttpError;
-use super::side::Side;
+use super::side::Server;
 use nacre_shards::config::md5::Md5;
 use std::collections::HashMap;
 
@@ -26,7 +26,7 @@ impl Index {
     ///
     /// # Errors
     /// The server is unreachable, or has more than [`CONFIGS_MAX`] configs.
-    pub fn load(side: &Side, namespace: &str) -> Result<Self, HttpError> {
+    pub fn load(side: &Server, namespace: &str) -> Result<Self, HttpError> {
         let mut index = Self::default();
         side.each_config(namespace, Listing::WithInternal, &mut |rows, _| {
             if index.0.len() + rows.len() > CONFIGS_MAX {
@@ -45,10 +45,10 @@ impl Index {
     /// Compares a config and removes its entry, so the remaining entries exist only on the indexed
     /// server. An unknown `kind` matches any type.
     pub fn take(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> State {
-        let Some(known) = self.0.remove(&key(name)) else { return State::Missing };
+        let Some(stored) = self.0.remove(&key(name)) else { return State::Missing };
         let is_equal = match kind {
-            Some(kind) => known == fingerprint(md5, kind),
-            None => KINDS.into_iter().any(|kind| known == fingerprint(md5, kind)),
+            Some(kind) => stored == fingerprint(md5, kind),
+            None => CONFIG_TYPES.into_iter().any(|kind| stored == fingerprint(md5, kind)),
         };
         if is_equal { State::Equal } else { State::Differs }
     }
@@ -64,11 +64,11 @@ fn key(name: &Name) -> [u8; 16] {
 
 /// Combines content hash and type.
 fn fingerprint(md5: Md5, kind: &str) -> [u8; 16] {
-    let mut print = md5.0;
-    for (into, from) in print.iter_mut().zip(Md5::digest(kind).0) {
+    let mut bytes = md5.0;
+    for (into, from) in bytes.iter_mut().zip(Md5::digest(kind).0) {
         *into ^= from;
     }
-    print
+    bytes
 }
 
 #[cfg(test)]

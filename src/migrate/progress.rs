@@ -2,7 +2,6 @@
 
 use nacre_runtime::clock::Epoch;
 
-/// Time between two lines.
 const REPORT_INTERVAL_MS: u64 = 2_000;
 
 /// Counts completed items and reports to standard error.
@@ -37,9 +36,9 @@ impl Progress {
     }
 
     fn line(&self, now: u64) -> String {
-        let Self { label: what, total, done, started_ms: began_ms, .. } = self;
-        let ms = (now - began_ms).max(1);
+        let Self { label, total, done, started_ms, .. } = self;
+        let ms = (now - started_ms).max(1);
         let rate = done * 1_000 / ms;
-        format!("{what}: {done} of {total}, {rate}/s, {} s", ms / 1_000)
+        format!("{label}: {done} of {total}, {rate}/s, {} s", ms / 1_000)
     }
 }

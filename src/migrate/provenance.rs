@@ -6,7 +6,7 @@
 
 use super::http::{HttpError, Method};
 use super::services::{Instance, InstanceKey, ServiceName};
-use super::side::{Paths, Side, rows, text};
+use super::side::{Paths, Server, rows, text};
 use nacre_reconcile::instance::Stamp;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
@@ -16,13 +16,11 @@ use std::time::Duration;
 const PROVENANCE: &str = "/v3/admin/ns/instance/provenance";
 
 /// Available since Nacos 2.2.
-const CLIENT: Paths<'_> = Paths { first: "/v2/ns/client", third: "/v3/admin/ns/client" };
+const CLIENT: Paths<'_> = Paths { v1: "/v2/ns/client", v3: "/v3/admin/ns/client" };
 
-const OVERRIDE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/admin/ns/instance" };
-const OVERRIDE_METADATA: Paths<'_> = Paths {
-    first: "/v1/ns/instance/metadata/batch",
-    third: "/v3/admin/ns/instance/metadata/batch",
-};
+const OVERRIDE: Paths<'_> = Paths { v1: "/v1/ns/instance", v3: "/v3/admin/ns/instance" };
+const OVERRIDE_METADATA: Paths<'_> =
+    Paths { v1: "/v1/ns/instance/metadata/batch", v3: "/v3/admin/ns/instance/metadata/batch" };
 
 /// Nacos lists a write about half a second after it has acknowledged it.
 const LIST_POLL: Duration = Duration::from_millis(200);
@@ -49,8 +47,8 @@ impl Override {
 fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
     let parse = |row: &Value| {
         let port = row["port"].as_u64().unwrap_or(0);
-        let place = (text(row, &["ip"]), port, text(row, &["clusterName"]));
-        (place, Override { weight: row["weight"].as_f64(), enabled: row["enabled"].as_bool() })
+        let key = (text(row, &["ip"]), port, text(row, &["clusterName"]));
+        (key, Override { weight: row["weight"].as_f64(), enabled: row["enabled"].as_bool() })
     };
     rows(provenance, &["overrides"]).iter().map(parse).collect()
 }
@@ -63,7 +61,7 @@ fn optional(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
     }
 }
 
-impl Side {
+impl Server {
     fn provenance(
         &self,
         name: &ServiceName,
@@ -81,9 +79,6 @@ impl Side {
     }
 
     /// The overrides in a service; none if the server does not report them.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn overrides(
         &self,
         name: &ServiceName,
@@ -92,9 +87,6 @@ impl Side {
     }
 
     /// Adds its override to a persistent instance, and returns the stamp of its registration.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn read_provenance(
         &self,
         name: &ServiceName,
@@ -123,9 +115,6 @@ impl Side {
 
     /// Sets an operator's override. Nacos can only pin both values, of which one may be the
     /// client's, so it gets no override of a single value.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::text`].
     pub fn set_override(
         &self,
         name: &ServiceName,
@@ -139,10 +128,10 @@ impl Side {
             _ if self.is_nacre() => (Method::Patch, "/v2/ns/instance"),
             _ => return Ok(()),
         };
-        let (grouped, place, port) = (name.grouped(), instance.key(), instance.port.to_string());
+        let (grouped, key, port) = (name.grouped(), instance.key(), instance.port.to_string());
         let weight = values.weight.map(|it| it.to_string());
         let enabled = values.enabled.map(|it| it.to_string());
-        let mut pairs = self.instance_params(name, &grouped, &place, &port, instance.ephemeral);
+        let mut pairs = self.instance_params(name, &grouped, &key, &port, instance.ephemeral);
         pairs.extend(weight.as_deref().map(|it| ("weight", it)));
         pairs.extend(enabled.as_deref().map(|it| ("enabled", it)));
         pairs.push(("metadata", "{}"));
@@ -150,9 +139,6 @@ impl Side {
     }
 
     /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::text`].
     pub fn remove_override_keys(
         &self,
         name: &ServiceName,
@@ -189,8 +175,8 @@ impl Side {
         if !instance.overridden.is_empty() {
             self.set_override(name, instance, instance.overridden)?;
         }
-        let (place, is_listed) = (instance.key(), |it: &Instance| it.has_values_of(instance));
-        let listed = self.poll_persistent(name, &place, &|it| it.is_some_and(is_listed))?;
+        let (key, is_listed) = (instance.key(), |it: &Instance| it.has_same_values(instance));
+        let listed = self.poll_persistent(name, &key, &|it| it.is_some_and(is_listed))?;
         let Some(listed) = listed.filter(|it| !is_listed(it)) else { return Ok(()) };
         if !is_forced {
             return Err(HttpError::rejected(
@@ -203,13 +189,10 @@ impl Side {
             enabled: is_pinned(listed.enabled != instance.enabled).then_some(instance.enabled),
         };
         self.set_override(name, instance, values)?;
-        self.poll_persistent(name, &place, &|it| it.is_some_and(is_listed)).map(drop)
+        self.poll_persistent(name, &key, &|it| it.is_some_and(is_listed)).map(drop)
     }
 
     /// Polls a persistent instance until the list reflects a write, or the attempts run out.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn poll_persistent(
         &self,
         name: &ServiceName,

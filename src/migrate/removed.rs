@@ -6,7 +6,7 @@ use super::copy_configs::log_write;
 use super::http::{HttpError, Method};
 use super::item::Item;
 use super::parallel;
-use super::side::Side;
+use super::side::Server;
 use super::state::StateDirectory;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 /// Whether the source and the target have each item. Items are read individually, because a paged
 /// list can skip a row. `accounts` has the users, roles and permissions of both.
 pub fn locate(
-    sides: [&Side; 2],
+    sides: [&Server; 2],
     accounts: Option<&[BTreeSet<Item>; 2]>,
     items: &[Item],
     jobs: usize,
@@ -26,21 +26,18 @@ pub fn locate(
 }
 
 /// The value of an item; null if it is absent or has no value besides its name.
-fn read(side: &Side, item: &Item) -> Result<Value, HttpError> {
+fn read(side: &Server, item: &Item) -> Result<Value, HttpError> {
     Ok(match item {
         Item::Config(name) => json!(side.config(name)?),
         Item::Beta(name) => json!(side.beta(name)?),
-        Item::Instance(name, place) => json!(side.persistent(name, place)?),
+        Item::Instance(name, key) => json!(side.persistent(name, key)?),
         _ => Value::Null,
     })
 }
 
 /// Deletes items on the target, after logging their values. Returns what was rejected.
-///
-/// # Errors
-/// The server is unreachable.
 pub fn delete(
-    target: &Side,
+    target: &Server,
     items: &[Item],
     state: Option<&StateDirectory>,
 ) -> Result<Vec<String>, HttpError> {
@@ -56,13 +53,13 @@ pub fn delete(
     Ok(rejected)
 }
 
-fn delete_one(target: &Side, item: &Item) -> Result<(), HttpError> {
+fn delete_one(target: &Server, item: &Item) -> Result<(), HttpError> {
     let request =
         |path, pairs: &[(&str, &str)]| target.http.text(Method::Delete, path, pairs, &[]).map(drop);
     match item {
         Item::Config(name) => target.remove_config(name),
         Item::Beta(name) => target.stop_beta(name),
-        Item::Instance(name, place) => target.deregister(name, place, false),
+        Item::Instance(name, key) => target.deregister(name, key, false),
         Item::Permission(role, resource, action) => request(
             "/v3/auth/permission",
             &[("role", role), ("resource", resource), ("action", action)],

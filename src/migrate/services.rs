@@ -2,7 +2,7 @@
 
 use super::http::{HttpError, Method, Pair};
 use super::provenance::Override;
-use super::side::{Generation, Paths, Side, rows, text};
+use super::side::{ApiVersion, Paths, Server, rows, text};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -12,18 +12,18 @@ use std::fmt;
 const PAGE_ROWS: usize = 500;
 
 const SERVICES: Paths<'_> =
-    Paths { first: "/v1/ns/catalog/services", third: "/v3/admin/ns/service/list" };
-const DETAIL: Paths<'_> = Paths { first: "/v1/ns/catalog/service", third: "/v3/admin/ns/service" };
+    Paths { v1: "/v1/ns/catalog/services", v3: "/v3/admin/ns/service/list" };
+const DETAIL: Paths<'_> = Paths { v1: "/v1/ns/catalog/service", v3: "/v3/admin/ns/service" };
 const INSTANCES: Paths<'_> =
-    Paths { first: "/v1/ns/catalog/instances", third: "/v3/admin/ns/instance/list" };
-const SERVICE: Paths<'_> = Paths { first: "/v1/ns/service", third: "/v3/admin/ns/service" };
-const CLUSTER: Paths<'_> = Paths { first: "/v1/ns/cluster", third: "/v3/admin/ns/cluster" };
+    Paths { v1: "/v1/ns/catalog/instances", v3: "/v3/admin/ns/instance/list" };
+const SERVICE: Paths<'_> = Paths { v1: "/v1/ns/service", v3: "/v3/admin/ns/service" };
+const CLUSTER: Paths<'_> = Paths { v1: "/v1/ns/cluster", v3: "/v3/admin/ns/cluster" };
 
 /// The endpoint that HTTP clients use.
-const INSTANCE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/client/ns/instance" };
+const INSTANCE: Paths<'_> = Paths { v1: "/v1/ns/instance", v3: "/v3/client/ns/instance" };
 
 /// Lists all instances of a service; available in Nacos 2.x since 2.3.
-const CATALOG_V2: Paths<'_> = Paths { first: "/v2/ns/catalog/instances", ..INSTANCES };
+const CATALOG_V2: Paths<'_> = Paths { v1: "/v2/ns/catalog/instances", ..INSTANCES };
 
 /// Services per page when their instances are included.
 const DETAIL_PAGE_ROWS: usize = 100;
@@ -33,7 +33,6 @@ const UNKNOWN_INSTANCE: [i64; 2] = [20_404, 21_003];
 
 pub type Metadata = BTreeMap<String, String>;
 
-/// The name of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServiceName {
     pub namespace: String,
@@ -66,7 +65,7 @@ pub struct Instance {
     pub ephemeral: bool,
     pub metadata: Metadata,
     /// It is persistent and unhealthy, and no health check would change that. Only
-    /// [`Side::service`] and [`Side::persistent`] set it.
+    /// [`Server::service`] and [`Server::persistent`] set it.
     #[serde(skip)]
     pub is_marked_down: bool,
     /// Empty unless it was read from a server that reports overrides.
@@ -102,7 +101,7 @@ impl Instance {
     }
 
     /// Whether all copied values are equal. Each server runs its own health checks.
-    pub fn has_values_of(&self, other: &Self) -> bool {
+    pub fn has_same_values(&self, other: &Self) -> bool {
         (self.weight, self.enabled, &self.metadata, self.is_marked_down)
             == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
     }
@@ -130,7 +129,7 @@ impl Cluster {
         Self {
             name: name.to_owned(),
             checker: json!({ "type": "TCP" }),
-            check_port: DEFAULT_PORT,
+            check_port: DEFAULT_CHECK_PORT,
             use_instance_port: true,
             metadata: Metadata::new(),
         }
@@ -157,7 +156,7 @@ impl Service {
     }
 
     /// Whether the settings are equal, apart from those of clusters.
-    pub fn has_settings_of(&self, other: &Self) -> bool {
+    pub fn has_same_settings(&self, other: &Self) -> bool {
         (self.protect_threshold, &self.metadata, &self.selector)
             == (other.protect_threshold, &other.metadata, &other.selector)
     }
@@ -179,8 +178,7 @@ impl Service {
     }
 }
 
-/// The default health check port.
-const DEFAULT_PORT: u64 = 80;
+const DEFAULT_CHECK_PORT: u64 = 80;
 
 fn metadata(value: &Value) -> Metadata {
     let pair = |(key, value): (&String, &Value)| {
@@ -199,11 +197,8 @@ fn normalized(value: &Value) -> Value {
     Value::Object(kept)
 }
 
-impl Side {
+impl Server {
     /// The names of all services of a namespace.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn services(&self, namespace: &str) -> Result<Vec<ServiceName>, HttpError> {
         let mut names = Vec::new();
         let size = PAGE_ROWS.to_string();
@@ -231,8 +226,8 @@ impl Side {
         grouped: &'a str,
     ) -> Vec<Pair<'a>> {
         match self.generation {
-            Generation::First => vec![("namespaceId", &name.namespace), ("serviceName", grouped)],
-            Generation::Third => vec![
+            ApiVersion::V1 => vec![("namespaceId", &name.namespace), ("serviceName", grouped)],
+            ApiVersion::V3 => vec![
                 ("namespaceId", &name.namespace),
                 ("groupName", &name.group),
                 ("serviceName", &name.service),
@@ -241,25 +236,19 @@ impl Side {
     }
 
     /// A service with its settings and all instances; `None` if there is none.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         // nacre's instance list reports all instances as healthy below the protection threshold.
-        let is_inline = self.is_nacre() && self.generation == Generation::Third;
+        let is_inline = self.is_nacre() && self.generation == ApiVersion::V3;
         let Some(mut service) = self.service_detail(name, is_inline)? else { return Ok(None) };
         let mut listed = std::mem::take(&mut service.instances);
         for cluster in service.clusters.iter().filter(|_| !is_inline) {
-            listed.extend(self.instances_of(name, Some(&cluster.name))?);
+            listed.extend(self.list_instances(name, Some(&cluster.name))?);
         }
         let instances = listed.into_iter().map(|it| service.with_manual_health(it)).collect();
         Ok(Some(Service { instances, ..service }))
     }
 
     /// A service without its instances; `None` if there is none.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         self.service_detail(name, false)
     }
@@ -281,7 +270,7 @@ impl Side {
         let mapped = value["clusterMap"].as_object().into_iter().flat_map(|map| map.values());
         let hosts = mapped.clone().filter(|_| with_instances).flat_map(|it| rows(it, &["hosts"]));
         let instances = hosts.map(Instance::from_json).collect();
-        let clusters: Vec<Cluster> = listed.chain(mapped).map(cluster).collect();
+        let clusters: Vec<Cluster> = listed.chain(mapped).map(parse_cluster).collect();
         let selector = normalized(&settings["selector"]);
         Ok(Some(Service {
             name: name.clone(),
@@ -294,7 +283,7 @@ impl Side {
     }
 
     /// All instances of a cluster or of the service, including disabled ones.
-    fn instances_of(
+    fn list_instances(
         &self,
         name: &ServiceName,
         cluster: Option<&str>,
@@ -324,9 +313,6 @@ impl Side {
     }
 
     /// Creates a service, or updates the settings of an existing one.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn set_service(&self, service: &Service, exists: bool) -> Result<(), HttpError> {
         let grouped = service.name.grouped();
         let (threshold, metadata) =
@@ -344,9 +330,6 @@ impl Side {
     }
 
     /// Sets a cluster's health check settings.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), HttpError> {
         let grouped = name.grouped();
         let (port, checker) = (cluster.check_port.to_string(), cluster.checker.to_string());
@@ -363,22 +346,16 @@ impl Side {
     }
 
     /// The instances of a service, including disabled ones.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn instances(&self, name: &ServiceName) -> Result<Vec<Instance>, HttpError> {
         let minor = self.version.strip_prefix("2.").and_then(|rest| rest.split('.').next());
         if minor.and_then(|minor| minor.parse::<u32>().ok()) >= Some(3) {
-            return self.instances_of(name, None);
+            return self.list_instances(name, None);
         }
         Ok(self.service(name)?.map(|service| service.instances).unwrap_or_default())
     }
 
     /// The instances of all services of a namespace; only 3.x can list them in bulk. A service that
     /// is added or removed during paging may cause another one to be skipped.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn all_instances(
         &self,
         namespace: &str,
@@ -410,9 +387,6 @@ impl Side {
     }
 
     /// Registers an instance, replacing an existing one.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn register(&self, name: &ServiceName, instance: &Instance) -> Result<(), HttpError> {
         let flag = |flag: bool| if flag { "true" } else { "false" };
         let (grouped, port) = (name.grouped(), instance.port.to_string());
@@ -432,10 +406,6 @@ impl Side {
         self.change_instance(Method::Post, &pairs)
     }
 
-    /// Removes an instance.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn deregister(
         &self,
         name: &ServiceName,
@@ -448,9 +418,6 @@ impl Side {
     }
 
     /// The persistent instance at an address.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn persistent(
         &self,
         name: &ServiceName,
@@ -469,24 +436,21 @@ impl Side {
         let path = INSTANCE.select(self.generation);
         match self.generation {
             // The response is `ok`, without an envelope.
-            Generation::First => self.http.text(method, path, pairs, &[]).map(drop),
-            Generation::Third => self.http.json(method, path, pairs, &[]).map(drop),
+            ApiVersion::V1 => self.http.text(method, path, pairs, &[]).map(drop),
+            ApiVersion::V3 => self.http.json(method, path, pairs, &[]).map(drop),
         }
     }
 
     /// Sends a heartbeat. Returns whether the server knows the instance: a restarted server may
     /// still list it without tracking its heartbeats.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
     pub fn heartbeat(&self, name: &ServiceName, key: &InstanceKey) -> Result<bool, HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);
         let response = match self.generation {
-            Generation::First => self.http.json(Method::Put, "/v1/ns/instance/beat", &pairs, &[]),
-            Generation::Third => {
+            ApiVersion::V1 => self.http.json(Method::Put, "/v1/ns/instance/beat", &pairs, &[]),
+            ApiVersion::V3 => {
                 pairs.push(("heartBeat", "true"));
-                self.http.json(Method::Post, INSTANCE.third, &pairs, &[])
+                self.http.json(Method::Post, INSTANCE.v3, &pairs, &[])
             }
         };
         let code = match response {
@@ -517,7 +481,7 @@ fn is_not_found(error: &HttpError) -> bool {
     error.is_absent() || error.text.contains("not found") && !matches!(error.status, 401 | 403)
 }
 
-fn cluster(value: &Value) -> Cluster {
+fn parse_cluster(value: &Value) -> Cluster {
     let port = value["healthyCheckPort"].as_u64().or(value["defaultCheckPort"].as_u64());
     let flags = ["useInstancePortForCheck", "useIpPort4Check", "useIPPort4Check"];
     let use_instance_port = flags.iter().find_map(|name| value[*name].as_bool());
@@ -528,7 +492,7 @@ fn cluster(value: &Value) -> Cluster {
     Cluster {
         name: text(value, &["clusterName", "name"]),
         checker,
-        check_port: port.unwrap_or(DEFAULT_PORT),
+        check_port: port.unwrap_or(DEFAULT_CHECK_PORT),
         use_instance_port: use_instance_port.unwrap_or(true),
         metadata: metadata(&value["metadata"]),
     }
@@ -540,9 +504,9 @@ mod tests {
 
     #[test]
     fn failed_login_is_not_treated_as_missing_service() {
-        let fault = |status, text: &str| HttpError { status, code: 0, text: text.to_owned() };
-        assert!(is_not_found(&fault(500, "caused: service G@@s is not found!;")));
-        assert!(!is_not_found(&fault(403, "user not found!")));
+        let error = |status, text: &str| HttpError { status, code: 0, text: text.to_owned() };
+        assert!(is_not_found(&error(500, "caused: service G@@s is not found!;")));
+        assert!(!is_not_found(&error(403, "user not found!")));
     }
 
     #[test]
@@ -551,7 +515,7 @@ mod tests {
             "headers": ""}, "defaultCheckPort": 81, "useIpPort4Check": false, "metadata": {}});
         let third = json!({"clusterName": "A", "healthChecker": {"type": "HTTP", "path": "/up"},
             "healthyCheckPort": 81, "useInstancePortForCheck": false, "metadata": null});
-        assert_eq!(cluster(&first), cluster(&third));
-        assert_eq!(cluster(&json!({"name": "A"})).checker, json!({"type": "TCP"}));
+        assert_eq!(parse_cluster(&first), parse_cluster(&third));
+        assert_eq!(parse_cluster(&json!({"name": "A"})).checker, json!({"type": "TCP"}));
     }
 }

@@ -8,27 +8,26 @@ use std::collections::BTreeSet;
 
 pub use nacre_shards::key::PUBLIC;
 
-const LOGIN: Paths<'static> = Paths { first: "/v1/auth/users/login", third: "/v3/auth/user/login" };
+const LOGIN: Paths<'static> = Paths { v1: "/v1/auth/users/login", v3: "/v3/auth/user/login" };
 
-const STATE: Paths<'static> =
-    Paths { first: "/v1/console/server/state", third: "/v3/admin/core/state" };
+const STATE: Paths<'static> = Paths { v1: "/v1/console/server/state", v3: "/v3/admin/core/state" };
 
 const METRICS: Paths<'static> =
-    Paths { first: "/v1/ns/operator/metrics", third: "/v3/admin/ns/ops/metrics" };
+    Paths { v1: "/v1/ns/operator/metrics", v3: "/v3/admin/ns/ops/metrics" };
 
 /// The HTTP API generation of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Generation {
+pub enum ApiVersion {
     /// 1.x and 2.x: `/v1`.
-    First,
+    V1,
     /// 3.x: `/v3`. 3.0 and 3.1 have most of `/v1` turned off, and 3.2 has none of it.
-    Third,
+    V3,
 }
 
 /// A client for one server, using that server's API generation.
-pub struct Side {
+pub struct Server {
     pub http: HttpClient,
-    pub generation: Generation,
+    pub generation: ApiVersion,
     /// `Nacos` or `nacre`.
     pub product: &'static str,
     /// The version that the server reports.
@@ -39,7 +38,6 @@ pub struct Side {
     pub has_database: bool,
 }
 
-/// A namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Namespace {
     pub id: String,
@@ -49,18 +47,18 @@ pub struct Namespace {
     pub configs: u64,
 }
 
-impl Side {
+impl Server {
     /// Detects the server's API generation, and logs in.
     ///
     /// # Errors
     /// The server is unreachable, is not Nacos-compatible, or rejects the login.
     pub fn connect(http: HttpClient) -> Result<Self, HttpError> {
-        let third = http.json(Method::Get, STATE.third, &[], &[]);
+        let third = http.json(Method::Get, STATE.v3, &[], &[]);
         let (generation, state) = match third {
-            Ok(state) if state["version"].is_string() => (Generation::Third, state),
+            Ok(state) if state["version"].is_string() => (ApiVersion::V3, state),
             Err(error) if error.is_retryable() => return Err(error),
             _ => {
-                let state = http.json(Method::Get, STATE.first, &[], &[]);
+                let state = http.json(Method::Get, STATE.v1, &[], &[]);
                 let state = state.map_err(|error| match error.status {
                     0 => error,
                     _ => HttpError::no_response(format!(
@@ -69,7 +67,7 @@ impl Side {
                         http.base()
                     )),
                 })?;
-                (Generation::First, state)
+                (ApiVersion::V1, state)
             }
         };
         http.log_in_at(LOGIN.select(generation))?;
@@ -103,9 +101,6 @@ impl Side {
 
     /// The namespaces that have services, including those that were never created. Empty if the
     /// server does not list them, as Nacos 3.x.
-    ///
-    /// # Errors
-    /// The server is unreachable.
     pub fn service_namespaces(&self) -> Result<BTreeSet<String>, HttpError> {
         let names = match self.http.json(Method::Get, "/v1/ns/service/names", &[], &[]) {
             Err(error) if error.is_retryable() => return Err(error),
@@ -122,9 +117,6 @@ impl Side {
     }
 
     /// Sends a GET request to the path for the server's generation.
-    ///
-    /// # Errors
-    /// See [`HttpClient::json`].
     pub fn get(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
         self.http.json(Method::Get, paths.select(self.generation), pairs, &[])
     }
@@ -132,26 +124,26 @@ impl Side {
     /// The namespace of a config in the parameters of the server's generation.
     pub fn tenant<'a>(&self, namespace: &'a str) -> Pair<'a> {
         match self.generation {
-            Generation::First if namespace == PUBLIC => ("tenant", ""),
-            Generation::First => ("tenant", namespace),
-            Generation::Third => ("namespaceId", namespace),
+            ApiVersion::V1 if namespace == PUBLIC => ("tenant", ""),
+            ApiVersion::V1 => ("tenant", namespace),
+            ApiVersion::V3 => ("namespaceId", namespace),
         }
     }
 
     /// The group of a config in the parameters of the server's generation.
     pub fn group<'a>(&self, group: &'a str) -> Pair<'a> {
         match self.generation {
-            Generation::First => ("group", group),
-            Generation::Third => ("groupName", group),
+            ApiVersion::V1 => ("group", group),
+            ApiVersion::V3 => ("groupName", group),
         }
     }
 
     /// Whether it serves clients.
     pub fn is_ready(&self) -> bool {
         match self.generation {
-            Generation::First => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),
+            ApiVersion::V1 => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),
             // The HTTP status is 200 even during startup; the code in the body shows readiness.
-            Generation::Third => {
+            ApiVersion::V3 => {
                 self.http.json(Method::Get, "/v3/admin/core/state/readiness", &[], &[]).is_ok()
             }
         }
@@ -163,15 +155,11 @@ impl Side {
         state["connectionBasedClientCount"].as_u64()
     }
 
-    /// All namespaces.
-    ///
-    /// # Errors
-    /// See [`HttpClient::json`].
     pub fn namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
         const PATHS: Paths<'_> =
-            Paths { first: "/v1/console/namespaces", third: "/v3/admin/core/namespace/list" };
+            Paths { v1: "/v1/console/namespaces", v3: "/v3/admin/core/namespace/list" };
         let all = self.get(PATHS, &[])?;
-        let one = |value: &Value| {
+        let parse = |value: &Value| {
             let id = text(value, &["namespace"]);
             Namespace {
                 id: if id.is_empty() { PUBLIC.to_owned() } else { id },
@@ -180,18 +168,14 @@ impl Side {
                 configs: value["configCount"].as_u64().unwrap_or(0),
             }
         };
-        Ok(all.as_array().into_iter().flatten().map(one).collect())
+        Ok(all.as_array().into_iter().flatten().map(parse).collect())
     }
 
-    /// Creates a namespace.
-    ///
-    /// # Errors
-    /// See [`Http::json`]; the server rejects the namespace.
     pub fn create_namespace(&self, namespace: &Namespace) -> Result<(), HttpError> {
         let Namespace { id, name, description, .. } = namespace;
         let (path, key) = match self.generation {
-            Generation::First => ("/v1/console/namespaces", "customNamespaceId"),
-            Generation::Third => ("/v3/admin/core/namespace", "namespaceId"),
+            ApiVersion::V1 => ("/v1/console/namespaces", "customNamespaceId"),
+            ApiVersion::V3 => ("/v3/admin/core/namespace", "namespaceId"),
         };
         let name = if name.is_empty() { id } else { name };
         let pairs = [(key, id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
@@ -207,15 +191,15 @@ impl Side {
 /// The paths of one endpoint in both API generations.
 #[derive(Debug, Clone, Copy)]
 pub struct Paths<'a> {
-    pub first: &'a str,
-    pub third: &'a str,
+    pub v1: &'a str,
+    pub v3: &'a str,
 }
 
 impl<'a> Paths<'a> {
-    pub fn select(self, generation: Generation) -> &'a str {
+    pub fn select(self, generation: ApiVersion) -> &'a str {
         match generation {
-            Generation::First => self.first,
-            Generation::Third => self.third,
+            ApiVersion::V1 => self.v1,
+            ApiVersion::V3 => self.v3,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::configs::{Config, Listing, Name, PAGE_ROWS, Row};
 use super::http::HttpError;
-use super::side::Side;
+use super::side::Server;
 use nacre_api::http_api::archive::{self, ArchiveError};
 use std::collections::BTreeMap;
 
@@ -44,17 +44,13 @@ impl Archive {
     }
 }
 
-/// Where configs come from.
 pub enum Source {
-    Server(Side),
+    Server(Server),
     File(Archive),
 }
 
 impl Source {
     /// Calls `page` with each page of a namespace's configs and the total count.
-    ///
-    /// # Errors
-    /// The server is unreachable, or `page` fails.
     pub fn each_config<E: From<HttpError>>(
         &self,
         namespace: &str,
@@ -78,9 +74,6 @@ impl Source {
     }
 
     /// A config with its attributes; `None` if it no longer exists.
-    ///
-    /// # Errors
-    /// The server is unreachable.
     pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         match self {
             Self::Server(side) => side.config(name),
@@ -88,8 +81,7 @@ impl Source {
         }
     }
 
-    /// The server, unless the source is a file.
-    pub fn server(&self) -> Option<&Side> {
+    pub fn server(&self) -> Option<&Server> {
         match self {
             Self::Server(side) => Some(side),
             Self::File(_) => None,

@@ -13,8 +13,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{error, fmt};
 
-const LOCK: &str = "bridge.lock";
-const IMPORTED: &str = "imported.json";
+const LOCK_FILE: &str = "bridge.lock";
+const IMPORTED_FILE: &str = "imported.json";
 const WRITE_LOG: &str = "writes.jsonl";
 
 /// Size at which the write log is rotated. One previous file is kept.
@@ -68,9 +68,6 @@ impl StateDirectory {
     }
 
     /// Creates the directory, readable by this user only: the write log holds config contents.
-    ///
-    /// # Errors
-    /// It cannot be created.
     pub fn create(&self) -> Result<(), StateError> {
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.0);
         created.map_err(|error| StateError::new(&self.0, error))
@@ -81,7 +78,7 @@ impl StateDirectory {
     /// # Errors
     /// Another bridge holds it, or the file cannot be created.
     pub fn lock(&self) -> Result<File, StateError> {
-        let path = self.0.join(LOCK);
+        let path = self.0.join(LOCK_FILE);
         let file = append_to(&path).map_err(|error| StateError::new(&path, error))?;
         match file.try_lock() {
             Ok(()) => Ok(file),
@@ -93,13 +90,10 @@ impl StateDirectory {
     }
 
     pub fn is_locked(&self) -> bool {
-        File::open(self.0.join(LOCK)).is_ok_and(|file| file.try_lock_shared().is_err())
+        File::open(self.0.join(LOCK_FILE)).is_ok_and(|file| file.try_lock_shared().is_err())
     }
 
     /// Reads a JSON file; `None` if it does not exist.
-    ///
-    /// # Errors
-    /// It is unreadable or invalid.
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, StateError> {
         let path = self.0.join(name);
         match fs::read(&path) {
@@ -110,18 +104,12 @@ impl StateDirectory {
     }
 
     /// Replaces a JSON file atomically.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn save(&self, name: &str, value: &impl Serialize) -> Result<(), StateError> {
         let bytes = serde_json::to_vec(value).map_err(|error| StateError::new(&self.0, error))?;
         self.replace(name, &bytes)
     }
 
     /// Replaces a file atomically and durably.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn replace(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
         let path = self.0.join(name);
         nacre_runtime::file::write_atomic(&path, bytes)
@@ -129,9 +117,6 @@ impl StateDirectory {
     }
 
     /// Appends to a file durably.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn append(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
         let path = self.0.join(name);
         let write = || {
@@ -156,9 +141,6 @@ impl StateDirectory {
     }
 
     /// What earlier imports have seen on the source.
-    ///
-    /// # Errors
-    /// The file is unreadable or invalid.
     pub fn imported(&self) -> Result<ImportedItems, StateError> {
         let with_remedy = |StateError { path, cause }| {
             let text = format!(
@@ -166,15 +148,11 @@ impl StateDirectory {
             );
             StateError::new(&path, io::Error::other(text))
         };
-        Ok(self.load(IMPORTED).map_err(with_remedy)?.unwrap_or_default())
+        Ok(self.load(IMPORTED_FILE).map_err(with_remedy)?.unwrap_or_default())
     }
 
-    /// Stores what [`Self::imported`] returns.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub fn save_imported(&self, imported: &ImportedItems) -> Result<(), StateError> {
-        self.save(IMPORTED, imported)
+        self.save(IMPORTED_FILE, imported)
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::http::{HttpError, Method};
 use super::item::Item;
-use super::side::{Paths, Side, rows, text};
+use super::side::{Paths, Server, rows, text};
 use nacre_api::local_admin::client;
 use nacre_api::local_admin::wire::{Hash, Request, UserChange};
 use nacre_auth::password;
@@ -15,10 +15,9 @@ use std::path::{Path, PathBuf};
 
 const PAGE_ROWS: usize = 500;
 
-const USERS: Paths<'_> = Paths { first: "/v1/auth/users", third: "/v3/auth/user/list" };
-const ROLES: Paths<'_> = Paths { first: "/v1/auth/roles", third: "/v3/auth/role/list" };
-const PERMISSIONS: Paths<'_> =
-    Paths { first: "/v1/auth/permissions", third: "/v3/auth/permission/list" };
+const USERS: Paths<'_> = Paths { v1: "/v1/auth/users", v3: "/v3/auth/user/list" };
+const ROLES: Paths<'_> = Paths { v1: "/v1/auth/roles", v3: "/v3/auth/role/list" };
+const PERMISSIONS: Paths<'_> = Paths { v1: "/v1/auth/permissions", v3: "/v3/auth/permission/list" };
 
 /// The administrator role, which cannot be granted over the HTTP API.
 const ADMINISTRATOR: &str = "ROLE_ADMIN";
@@ -36,7 +35,6 @@ impl User {
     }
 }
 
-/// Users, roles and permissions.
 #[derive(Clone, Default)]
 pub struct Accounts {
     pub users: BTreeSet<User>,
@@ -48,10 +46,7 @@ pub struct Accounts {
 
 impl Accounts {
     /// Reads all users, roles and permissions of a server.
-    ///
-    /// # Errors
-    /// The server is unreachable or denies this user access.
-    pub fn load(side: &Side) -> Result<Self, HttpError> {
+    pub fn load(side: &Server) -> Result<Self, HttpError> {
         let mut accounts = Self::default();
         each_row(side, USERS, |row| {
             let (name, hash) = (text(row, &["username"]), text(row, &["password"]));
@@ -111,7 +106,6 @@ impl Accounts {
         items
     }
 
-    /// Removes these users, roles and permissions.
     pub fn remove(&mut self, items: &BTreeSet<Item>) {
         self.users.retain(|user| !items.contains(&Item::User(user.name.clone())));
         self.roles.retain(|(role, user)| !items.contains(&Item::Role(role.clone(), user.clone())));
@@ -138,12 +132,13 @@ impl Accounts {
     }
 
     /// Adds the entries to a server. Returns those that were rejected.
-    ///
-    /// # Errors
-    /// The server is unreachable.
-    pub fn add_to(&self, side: &Side, node: Option<&TargetNode>) -> Result<Vec<String>, HttpError> {
+    pub fn add_to(
+        &self,
+        side: &Server,
+        node: Option<&TargetNode>,
+    ) -> Result<Vec<String>, HttpError> {
         let mut rejected = Vec::new();
-        let mut note = |label: String, result: Result<(), HttpError>| match result {
+        let mut record = |label: String, result: Result<(), HttpError>| match result {
             Err(error) if error.is_retryable() => Err(error),
             Err(error) => {
                 rejected.push(format!("{label}: {error}"));
@@ -152,24 +147,24 @@ impl Accounts {
             Ok(()) => Ok(()),
         };
         for user in &self.users {
-            note(format!("user {}", user.name), user.add_to(side, node))?;
+            record(format!("user {}", user.name), user.add_to(side, node))?;
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
             let result = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
-            note(format!("role {role} of {user}"), result.map(drop))?;
+            record(format!("role {role} of {user}"), result.map(drop))?;
         }
         for (role, resource, action) in &self.permissions {
             let pairs = [("role", role.as_str()), ("resource", resource), ("action", action)];
             let result = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
-            note(format!("permission of {role} for {resource}"), result.map(drop))?;
+            record(format!("permission of {role} for {resource}"), result.map(drop))?;
         }
         Ok(rejected)
     }
 }
 
 impl User {
-    fn add_to(&self, side: &Side, node: Option<&TargetNode>) -> Result<(), HttpError> {
+    fn add_to(&self, side: &Server, node: Option<&TargetNode>) -> Result<(), HttpError> {
         let name = self.name.clone();
         if let (Some(node), true) = (node, self.has_hash()) {
             let hash = Hash(self.hash.clone());
@@ -186,7 +181,7 @@ impl User {
 }
 
 fn each_row(
-    side: &Side,
+    side: &Server,
     paths: Paths<'_>,
     mut visit: impl FnMut(&serde_json::Value),
 ) -> Result<(), HttpError> {

@@ -11,7 +11,7 @@ pub use rate_limit::metrics;
 
 use command::Change;
 use nacre_runtime::executor::with_task_local;
-use nacre_shards::auth::{Denial, Kind, Resource};
+use nacre_shards::auth::{Denial, Resource, ResourceKind};
 use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::validate::read;
@@ -170,22 +170,22 @@ impl Request {
     }
 
     fn record(&self, change: &Change, outcome: &Outcome<'_>) {
-        let Source { api, route: what, peer, from, client_ip } = &self.source;
+        let Source { api, route, peer, from, client_ip } = &self.source;
         tracing::info!(
             target: "nacre::audit",
             user = self.user.borrow().as_str(),
             %from,
-            %what,
+            what = %route,
             named = %self.params.borrow(),
             outcome = %outcome.status,
             result = outcome.result,
             operation = change.operation,
             object = truncated(&change.object, FIELD_CHARS_MAX),
             api,
-            peer = present(peer),
-            client_ip = present(client_ip),
-            detail = present(&change.detail),
-            reason = present(outcome.reason),
+            peer = non_empty(peer),
+            client_ip = non_empty(client_ip),
+            detail = non_empty(&change.detail),
+            reason = non_empty(outcome.reason),
         );
         rate_limit::count_written();
     }
@@ -268,9 +268,9 @@ impl Submission {
     pub fn finish(mut self, decision: Result<&CommandReply, CommitError>) {
         self.record(&match decision {
             Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => Outcome::from_status(200, ""),
-            Ok(CommandReply::Rejected(refused)) => {
-                let status = read::to_call_error(refused.clone()).reason.number();
-                Outcome { status, result: "rejected", reason: &refused.text }
+            Ok(CommandReply::Rejected(rejection)) => {
+                let status = read::to_call_error(rejection.clone()).reason.number();
+                Outcome { status, result: "rejected", reason: &rejection.text }
             }
             Err(error @ CommitError::Unknown) => Outcome::unknown(error.message()),
             Err(error) => Outcome::from_status(503, error.message()),
@@ -322,19 +322,19 @@ fn object(resource: &Resource<'_>) -> String {
     match *resource {
         Resource::Named(name) => name.to_owned(),
         Resource::Item { namespace, group, kind, name } => {
-            let part = |part, default| present(part).unwrap_or(default);
+            let part = |part, default| non_empty(part).unwrap_or(default);
             let kind = match kind {
-                Kind::Config => "config",
-                Kind::Lock => "lock",
-                Kind::Naming => "naming",
-                Kind::Ai => "ai",
+                ResourceKind::Config => "config",
+                ResourceKind::Lock => "lock",
+                ResourceKind::Naming => "naming",
+                ResourceKind::Ai => "ai",
             };
             format!("{}:{}:{kind}/{}", part(namespace, PUBLIC), part(group, "*"), part(name, "*"))
         }
     }
 }
 
-fn present(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then(|| truncated(text, FIELD_CHARS_MAX))
 }
 
@@ -361,7 +361,7 @@ mod tests {
     #[test]
     fn params_are_filtered_quoted_and_truncated() {
         let long = "x".repeat(200);
-        let given = [
+        let params = [
             ("dataId", "a\" group=\"b\n"),
             ("content", "secret"),
             ("password", "secret"),
@@ -369,6 +369,6 @@ mod tests {
             ("group", &*long),
         ];
         let expected = format!("dataId=\"a\\\" group=\\\"b\\n\" group=\"{}\"", &long[..128]);
-        assert_eq!(format_params(given), expected);
+        assert_eq!(format_params(params), expected);
     }
 }

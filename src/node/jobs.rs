@@ -4,7 +4,7 @@
 //! first job waits for at most one job of each other tenant. Every job bounds its own run time. A
 //! panic fails only the job.
 
-use crate::telemetry::tally::{MetricSource, SharedCounter};
+use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::{self, run_tenant_job, with_task_local, with_timeout};
 use nacre_runtime::panic::{self, Panicked};
@@ -58,7 +58,6 @@ impl Tenant {
     }
 }
 
-/// Why a job has no result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum JobError {
     #[error("too many jobs are queued; retry later")]
@@ -97,9 +96,6 @@ impl Deadline {
 }
 
 /// Runs a job whose input bounds its run time. `component` names it in the report of a panic.
-///
-/// # Errors
-/// See [`JobError`].
 pub async fn run<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce() -> T + Send + 'static,
@@ -108,9 +104,6 @@ pub async fn run<T: Send + 'static>(
 }
 
 /// Runs a job that returns `None` once its deadline has passed.
-///
-/// # Errors
-/// See [`JobError`].
 pub async fn run_until<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce(Deadline) -> Option<T> + Send + 'static,
@@ -150,8 +143,8 @@ struct QueueEntry(Rc<Queued>);
 impl QueueEntry {
     fn new(tenant: Tenant) -> Result<Self, JobError> {
         QUEUE.with_borrow_mut(|queue| {
-            let own = queue.iter().filter(|job| job.tenant == tenant).count();
-            if own >= QUEUED_PER_TENANT_MAX || queue.len() >= QUEUED_MAX {
+            let tenant_jobs = queue.iter().filter(|job| job.tenant == tenant).count();
+            if tenant_jobs >= QUEUED_PER_TENANT_MAX || queue.len() >= QUEUED_MAX {
                 return Err(JobError::QueueFull);
             }
             let job = Rc::new(Queued { tenant, waker: Cell::new(None) });
@@ -219,7 +212,6 @@ impl MetricSource for Metrics {
     }
 }
 
-/// The counters of failed jobs.
 pub fn metrics() -> Arc<dyn MetricSource> {
     METRICS.clone()
 }

@@ -33,7 +33,6 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024 - 1;
 /// Bytes read from the socket before a call fails.
 const READ_BYTES_MAX: usize = 4 * RESPONSE_BYTES_MAX;
 
-/// A key service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kms {
     socket: PathBuf,
@@ -57,14 +56,11 @@ impl Kms {
         match (&*status.healthz, &*status.key_id) {
             (_, "") => Err(self.error("the status has no key id")),
             ("ok", _) => Ok(status.key_id),
-            (what, _) => Err(self.error(&format!("unhealthy: {what}"))),
+            (health, _) => Err(self.error(&format!("unhealthy: {health}"))),
         }
     }
 
     /// Generates a data key, and encrypts it with this service.
-    ///
-    /// # Errors
-    /// The service is unreachable or rejects the call.
     pub fn create_key(&self) -> io::Result<DataKeyStore> {
         let key = DataKey::random()?;
         Ok(DataKeyStore { envelope: self.encrypt(&key)?, key: Arc::new(key) })
@@ -80,9 +76,6 @@ impl Kms {
     }
 
     /// Encrypts a data key again, with the service's current key.
-    ///
-    /// # Errors
-    /// The service is unreachable or rejects the call.
     pub fn rewrap_key(&self, old: &DataKeyStore) -> io::Result<DataKeyStore> {
         Ok(DataKeyStore { key: old.key.clone(), envelope: self.encrypt(&old.key)? })
     }
@@ -168,9 +161,6 @@ impl Kms {
 }
 
 /// Opens an existing directory, with the key service that its envelope names if it is encrypted.
-///
-/// # Errors
-/// The envelope cannot be read or decrypted.
 pub fn open_files(directory: Directory) -> io::Result<Arc<dyn Files>> {
     let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).open_key(envelope);
     let key = Envelope::read(directory.path())?.map(open).transpose()?;

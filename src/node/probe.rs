@@ -53,7 +53,6 @@ impl Prober {
         .detach();
     }
 
-    /// The next result.
     pub fn take(&self) -> Option<(ProbeId, ProbeOutcome)> {
         self.0.results.borrow_mut().pop_front()
     }

@@ -8,7 +8,7 @@ mod files;
 mod points;
 pub(crate) mod watched;
 
-use crate::telemetry::tally::{MetricSource, SharedCounter};
+use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 pub use files::{RuleFiles, RuleTarget, put};
 pub use points::Point;
 use std::array;
@@ -40,7 +40,6 @@ pub struct RuleStatus {
     pub denied: u64,
 }
 
-/// A request exceeds its rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RateLimitError {
     max: u32,
@@ -79,7 +78,7 @@ pub struct RateLimits {
     connections_max: AtomicI64,
     rejected_connections: SharedCounter,
     /// Clients whose requests are logged.
-    pub watched: MonitoredClients,
+    pub monitored: MonitoredClients,
 }
 
 impl Default for RateLimits {
@@ -92,16 +91,13 @@ impl Default for RateLimits {
                 "Connections and long polls rejected by the connection limit",
                 [],
             ),
-            watched: MonitoredClients::default(),
+            monitored: MonitoredClients::default(),
         }
     }
 }
 
 impl RateLimits {
     /// Counts a request.
-    ///
-    /// # Errors
-    /// The request is beyond the limit of its point.
     #[inline]
     pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), RateLimitError> {
         let limiter = &self.limiters[point as usize];
@@ -169,7 +165,7 @@ impl Limiter {
     fn new(point: Point) -> Self {
         const FAMILY: &str = "nacre_rule_requests";
         const HELP: &str = "Requests at rate-limited points, by point and outcome";
-        let tally = |outcome| {
+        let counter = |outcome| {
             SharedCounter::new(FAMILY, HELP, [("point", point.name()), ("outcome", outcome)])
         };
         Self {
@@ -177,9 +173,9 @@ impl Limiter {
             max: AtomicU32::new(0),
             intercepts: AtomicBool::new(false),
             window: AtomicU64::new(0),
-            passed: tally("passed"),
-            monitored: tally("over_monitored"),
-            denied: tally("denied"),
+            passed: counter("passed"),
+            monitored: counter("over_monitored"),
+            denied: counter("denied"),
             measured: AtomicU64::new(0),
             per_second: AtomicU64::new(0),
         }
@@ -240,8 +236,8 @@ impl MetricSource for RateLimits {
             .limiters
             .iter()
             .flat_map(|limiter| [&limiter.passed, &limiter.monitored, &limiter.denied]);
-        let used = all.filter(|tally| tally.count() > 0);
-        used.chain([&self.rejected_connections, &self.watched.suppressed]).collect()
+        let used = all.filter(|counter| counter.count() > 0);
+        used.chain([&self.rejected_connections, &self.monitored.suppressed]).collect()
     }
 }
 
@@ -279,7 +275,7 @@ mod tests {
     fn monitor_mode_rejects_nothing() {
         let limits = limits(3, false);
         assert_eq!(passed(&limits, 5, 0), 5);
-        let counts: Vec<_> = limits.counters().iter().map(|tally| tally.count()).collect();
+        let counts: Vec<_> = limits.counters().iter().map(|counter| counter.count()).collect();
         assert_eq!(counts, [3, 2, 0, 0]);
     }
 
@@ -289,11 +285,11 @@ mod tests {
         passed(&limits, 5, 0);
         limits.measure(Duration::from_millis(500));
         let rule = Rule { max: 3, period_ms: 1_000, intercepts: true };
-        let shown =
+        let expected =
             RuleStatus { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
-        assert_eq!(limits.statuses(), std::slice::from_ref(&shown));
+        assert_eq!(limits.statuses(), std::slice::from_ref(&expected));
         limits.measure(Duration::from_millis(500));
-        assert_eq!(limits.statuses(), [RuleStatus { per_second: 0, ..shown }]);
+        assert_eq!(limits.statuses(), [RuleStatus { per_second: 0, ..expected }]);
         limits.set(POINT, None);
         assert_eq!(limits.statuses(), []);
     }

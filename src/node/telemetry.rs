@@ -12,5 +12,5 @@ pub mod members;
 pub mod metrics;
 pub mod process;
 mod request;
-pub mod tally;
+pub mod shared_counter;
 pub mod tuning;

@@ -102,7 +102,7 @@ pub fn unified(old: &str, new: &str) -> String {
     text
 }
 
-/// For each text, the lines that the other also has: a number for each content, and the positions.
+/// For each text, the ids and positions of the lines that the other text also has.
 fn shared_lines(texts: [&[&str]; 2]) -> [(Vec<usize>, Vec<usize>); 2] {
     let (mut ids, mut occurs) = (AHashMap::new(), Vec::new());
     let texts = [0, 1].map(|side| {
@@ -231,7 +231,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_edits_are_a_shortest_patch(old in "([abcx]\n){0,30}", new in "([abcy]\n){0,30}") {
+        fn edits_are_a_shortest_patch(old in "([abcx]\n){0,30}", new in "([abcy]\n){0,30}") {
             let (old, new) = (lines(&old), lines(&new));
             let edits = diff(&old, &new).edits;
             prop_assert_eq!(&patched(&old, &new, &edits), &new);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_unified_format_is_that_of_the_library() {
+    fn unified_format_matches_similar_crate() {
         let long = "1\n2\n3\n4\n5\n6\n7\n8\n9\n10";
         for (old, new) in [("", "a"), ("a\n", ""), ("a", "a"), (long, &long.replace('1', "x"))] {
             let expected = similar::TextDiff::from_lines(old, new).unified_diff().to_string();

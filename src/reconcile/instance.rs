@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub value: u64,
-    /// It changes for no other reason, such as a health check or a restart.
+    /// The stamp changes only on registration, not on a health check or a restart.
     pub is_exact: bool,
 }
 
@@ -56,29 +56,29 @@ pub enum Ambiguity {
 /// Decides as [`crate::decide`] does, unless the write is ambiguous.
 ///
 /// # Errors
-/// It is. The caller treats that as a conflict.
+/// The write is ambiguous. The caller treats that as a conflict.
 pub fn decide<D: Clone + Eq>(
     baseline: Option<&Baseline<D>>,
     registrations: &Registrations,
-    seen: &Observation<D>,
+    observed: &Observation<D>,
     evidence: &dyn Fn(Replica) -> Evidence,
 ) -> Result<Decision, Ambiguity> {
-    let decision = crate::decide(baseline, seen);
+    let decision = crate::decide(baseline, observed);
     let (Decision::Copy { to: target } | Decision::Delete { from: target }) = decision else {
         return Ok(decision);
     };
     // Without a valid baseline the decision only creates what one side lacks.
-    if baseline.is_none_or(|it| it.cluster != seen.cluster) {
+    if baseline.is_none_or(|it| it.cluster != observed.cluster) {
         return Ok(decision);
     }
     if !evidence(target.other()).is_watched {
         return Err(Ambiguity::Unwatched(target.other()));
     }
-    let (known, is_deletion) =
+    let (recorded, is_deletion) =
         (registrations.on(target), decision != Decision::Copy { to: target });
-    match evidence(target).stamp.zip(known.stamp) {
+    match evidence(target).stamp.zip(recorded.stamp) {
         Some((stamp, before)) if stamp.value != before => Err(Ambiguity::Registered(target)),
-        _ if is_deletion && known.is_claimed => Err(Ambiguity::Registered(target)),
+        _ if is_deletion && recorded.is_claimed => Err(Ambiguity::Registered(target)),
         None if is_deletion => Err(Ambiguity::Unreported(target)),
         _ => Ok(decision),
     }

@@ -110,7 +110,6 @@ pub struct Observation<D> {
     pub remote: Version<D>,
 }
 
-/// What to do with an item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     InSync,
@@ -170,7 +169,7 @@ pub fn decide<D: Clone + Eq>(baseline: Option<&Baseline<D>>, seen: &Observation<
             Some(_) => Decision::Conflict(Conflict::ClusterChanged),
         };
     }
-    let Some(baseline) = baseline.settled(seen) else {
+    let Some(baseline) = baseline.resolve_pending(seen) else {
         return Decision::Conflict(Conflict::InterruptedWrite);
     };
     let has_changed = |side| seen.version(side).digest != baseline.digest;
@@ -200,7 +199,7 @@ impl<D: Clone + Eq> Baseline<D> {
     }
 
     /// The baseline with its pending write resolved. `None` if the outcome cannot be determined.
-    fn settled(&self, seen: &Observation<D>) -> Option<Self> {
+    fn resolve_pending(&self, seen: &Observation<D>) -> Option<Self> {
         let Some(write) = &self.pending else { return Some(self.clone()) };
         let target = seen.version(write.target);
         if *target == write.replaced {
@@ -250,11 +249,11 @@ impl<D: Clone + Eq> Observation<D> {
         };
         // A write that is not visible may still have been applied. If its target changes next, that
         // may be the write itself and not a user's change.
-        let unseen = previous
+        let invisible = previous
             .filter(|it| it.cluster == self.cluster)
             .and_then(|it| it.pending.as_ref())
             .filter(|it| !is_newer(self.version(it.target).revision, it.replaced.revision));
-        let pending = unseen.map(|write| {
+        let pending = invisible.map(|write| {
             let (target, origin) = (write.target, write.target.other());
             let source = Version { digest: self.local.digest.clone(), revision: highest(origin) };
             let replaced = Version { revision: write.replaced.revision, ..source.clone() };
@@ -277,7 +276,7 @@ impl<D: Clone + Eq> Observation<D> {
         previous: Option<&Baseline<D>>,
         target: Replica,
     ) -> Option<Baseline<D>> {
-        let settled = previous.filter(|it| it.cluster == self.cluster)?.settled(self)?;
+        let settled = previous.filter(|it| it.cluster == self.cluster)?.resolve_pending(self)?;
         let source = self.version(target.other()).clone();
         let write = PendingWrite { target, source, replaced: self.version(target).clone() };
         Some(Baseline { pending: Some(Box::new(write)), ..settled })

@@ -4,7 +4,6 @@ use crate::diff::{self, Edit};
 use serde::Serialize;
 use std::ops::Range;
 
-/// A part of a merged text.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum MergeChunk {
@@ -73,8 +72,8 @@ struct Region {
 /// The chunks of the merged text, in order. `None` if a diff reaches its work limit, because a
 /// conflict would then hide unrelated edits.
 ///
-/// `replaced` are their versions between `base` and `theirs`. Lines that one of these changed and
-/// `theirs` restored count as changed, so that `mine` cannot undo a rollback.
+/// `replaced` are the server's versions between `base` and `theirs`. Lines that one of them changed
+/// and `theirs` restored count as changed, so that `mine` cannot undo a rollback.
 pub fn merge_chunks(
     base: &str,
     mine: &str,
@@ -98,9 +97,9 @@ pub fn merge_chunks(
         }
     }
     let mut sides = [Side::new(&base, mine)?, Side::new(&base, theirs)?];
-    let (mut pieces, mut at) = (Vec::new(), 0);
+    let (mut chunks, mut at) = (Vec::new(), 0);
     while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
-        append(&mut pieces, MergeChunk::Merged { text: base[at..start].concat() });
+        append(&mut chunks, MergeChunk::Merged { text: base[at..start].concat() });
         let starts = sides.each_ref().map(|side| side.position(start));
         let mut region = Region { base: start..start, is_in_place: true };
         while sides.iter_mut().any(|side| side.extend(&mut region)) {}
@@ -110,15 +109,15 @@ pub fn merge_chunks(
         let [mine, theirs] =
             [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].position(at)].concat());
         if mine == original {
-            append(&mut pieces, MergeChunk::Merged { text: theirs });
+            append(&mut chunks, MergeChunk::Merged { text: theirs });
         } else if (theirs == original && !was_restored) || theirs == mine {
-            append(&mut pieces, MergeChunk::Merged { text: mine });
+            append(&mut chunks, MergeChunk::Merged { text: mine });
         } else {
-            append(&mut pieces, MergeChunk::Conflict { mine, theirs });
+            append(&mut chunks, MergeChunk::Conflict { mine, theirs });
         }
     }
-    append(&mut pieces, MergeChunk::Merged { text: base[at..].concat() });
-    Some(pieces)
+    append(&mut chunks, MergeChunk::Merged { text: base[at..].concat() });
+    Some(chunks)
 }
 
 /// Adds a chunk, or extends the last one if it is of the same kind.
@@ -143,9 +142,9 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
+    fn chunks(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
         let pieces = super::merge_chunks(base, mine, theirs, &[]).expect("within the work limit");
-        pieces.iter().map(|piece| json!(piece)).collect()
+        pieces.iter().map(|chunk| json!(chunk)).collect()
     }
 
     #[test]
@@ -163,7 +162,7 @@ mod tests {
         #[test]
         fn a_single_change_is_kept(base in "([abc]\n){0,12}", text in "([abd]\n){1,12}") {
             for (mine, theirs) in [(&text, &base), (&base, &text), (&text, &text)] {
-                prop_assert_eq!(pieces(&base, mine, theirs), [json!({ "text": text })]);
+                prop_assert_eq!(chunks(&base, mine, theirs), [json!({ "text": text })]);
             }
         }
 
@@ -171,8 +170,8 @@ mod tests {
         fn no_new_line_is_lost(
             base in "([abc]\n){0,9}", mine in "([abm]\n){0,9}", theirs in "([act]\n){0,9}",
         ) {
-            let pieces = pieces(&base, &mine, &theirs);
-            let texts = pieces.iter().flat_map(|it| it.as_object().expect("a piece").values());
+            let parts = chunks(&base, &mine, &theirs);
+            let texts = parts.iter().flat_map(|it| it.as_object().expect("a piece").values());
             let all: String = texts.filter_map(Value::as_str).collect();
             prop_assert_eq!(all.matches('m').count(), mine.matches('m').count());
             prop_assert_eq!(all.matches('t').count(), theirs.matches('t').count());
@@ -185,7 +184,7 @@ mod tests {
             (0..20_000).map(|at| format!("key{at}: {}\n", is_edited(at))).collect()
         };
         let (mine, theirs) = (text(&|at| at % 4 == 0), text(&|at| at % 4 == 2));
-        let merged = pieces(&text(&|_| false), &mine, &theirs);
+        let merged = chunks(&text(&|_| false), &mine, &theirs);
         assert_eq!(merged, [json!({ "text": text(&|at| at % 2 == 0) })]);
     }
 
@@ -223,8 +222,8 @@ mod tests {
             ),
             ("", "a\nb\nc\nd\nE\n", json!([{ "mine": "", "theirs": "a\nb\nc\nd\nE\n" }])),
         ] {
-            assert_eq!(Value::Array(pieces(base, mine, theirs)), joined, "{mine:?} {theirs:?}");
+            assert_eq!(Value::Array(chunks(base, mine, theirs)), joined, "{mine:?} {theirs:?}");
         }
-        assert!(pieces("", "", "").is_empty());
+        assert!(chunks("", "", "").is_empty());
     }
 }

@@ -179,7 +179,7 @@ impl Simulation {
     }
 }
 
-/// Names the seed if the run fails.
+/// Prints the seed if the run fails.
 pub struct Replay(pub u64);
 
 impl Drop for Replay {

@@ -39,7 +39,7 @@ pub const NOT_NACRE: &str = "not a nacre server";
 
 pub const STATE: &str = "/v3/console/server/state";
 
-/// What a command on one namespace works with.
+/// The context of a command on one namespace.
 pub struct Session {
     pub client: Client,
     pub namespace: String,
@@ -110,7 +110,6 @@ impl Client {
         self.nodes.iter().any(|node| node.is_connected.load(Ordering::Relaxed))
     }
 
-    /// The configured servers.
     pub fn servers(&self) -> Vec<&HttpClient> {
         self.nodes.iter().map(|node| &node.http).collect()
     }
@@ -124,7 +123,8 @@ impl Client {
         let (first, mut failures) = (self.current.load(Ordering::Relaxed), Vec::new());
         for index in (first..self.nodes.len()).chain(0..first) {
             let node = &self.nodes[index];
-            let send = || request(&node.http).map_err(|fault| self.error(&node.http, &fault));
+            let send =
+                || request(&node.http).map_err(|error| self.classify_error(&node.http, &error));
             match self.connect(node).and_then(|()| send()) {
                 Err(Error::Unavailable(reason)) => {
                     node.is_connected.store(false, Ordering::Relaxed);
@@ -149,12 +149,12 @@ impl Client {
         }
         let (http, base) = (&node.http, node.http.base());
         let state =
-            http.json(Method::Get, STATE, &[], &[]).map_err(|fault| match fault.status {
+            http.json(Method::Get, STATE, &[], &[]).map_err(|error| match error.status {
                 404 => Error::Input(format!(
                     "{base}: {NO_API} (HTTP 404); check the context path, and \
                      that this is the HTTP port"
                 )),
-                _ => self.error(http, &fault),
+                _ => self.classify_error(http, &error),
             })?;
         let Some(id) = state["cluster_id"].as_str() else {
             let is_nacre = state.get("cluster_id").is_some();
@@ -172,7 +172,8 @@ impl Client {
             )));
         }
         if state["auth_enabled"] != "false" || state["login_page_enabled"] != "false" {
-            http.log_in_at("/v3/auth/user/login").map_err(|fault| self.error(http, &fault))?;
+            http.log_in_at("/v3/auth/user/login")
+                .map_err(|error| self.classify_error(http, &error))?;
         }
         node.is_connected.store(true, Ordering::Relaxed);
         Ok(())
@@ -190,7 +191,7 @@ impl Client {
         }
     }
 
-    fn error(&self, http: &HttpClient, error: &HttpError) -> Error {
+    fn classify_error(&self, http: &HttpClient, error: &HttpError) -> Error {
         let text = escape::line(&error.to_string()).into_owned();
         match error.status {
             0 if error.is_too_large() => Error::Request(text),
@@ -228,7 +229,7 @@ impl Client {
         pairs: &[Pair<'_>],
     ) -> Result<Option<T>, Error> {
         let value = self.call(|http| match http.json(Method::Get, path, pairs, &[]) {
-            Err(fault) if fault.status == 404 => Ok(None),
+            Err(error) if error.status == 404 => Ok(None),
             result => result.map(Some),
         })?;
         value.map(|value| parse(path, value)).transpose()

@@ -66,14 +66,14 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
             new_metadata(&key)
         }
     };
-    for (field, given) in [
+    for (field, value) in [
         (&mut metadata.config_type, &put.config_type),
         (&mut metadata.description, &put.description),
         (&mut metadata.tags, &put.tags),
         (&mut metadata.app, &put.app),
     ] {
-        if let Some(given) = given {
-            field.clone_from(given);
+        if let Some(value) = value {
+            field.clone_from(value);
         }
     }
     validator.check(&key, current.is_none(), &metadata.config_type, &content);
@@ -129,7 +129,7 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
 }
 
 /// Prints the content of a history entry.
-pub fn version(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
+pub fn print_version(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
     let entry = api::history_entry(session, &name.into(), &id.to_string())?;
     session.output.content(&entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
@@ -148,7 +148,7 @@ pub fn rollback(
         Some(id) => id.to_string(),
         None => api::history(session, &key, ROLLBACK_ENTRIES_MAX)?
             .into_iter()
-            .find(|it| is_formal(it) && current.as_ref().is_none_or(|now| now.md5 != it.md5))
+            .find(|it| is_formal(it) && current.as_ref().is_none_or(|config| config.md5 != it.md5))
             .map(|entry| entry.id)
             .ok_or_else(|| Error::NotFound(format!("{key} has no earlier content")))?,
     };
@@ -163,8 +163,8 @@ pub fn rollback(
     let stored = Metadata { app: entry.app_name, ..stored.unwrap_or_default() };
     // The type describes the content, so it is restored along with it.
     let metadata = match &current {
-        Some(now) if stored.config_type.is_empty() => now.metadata.clone(),
-        Some(now) => Metadata { config_type: stored.config_type, ..now.metadata.clone() },
+        Some(config) if stored.config_type.is_empty() => config.metadata.clone(),
+        Some(config) => Metadata { config_type: stored.config_type, ..config.metadata.clone() },
         None => stored,
     };
     let content = entry.content.unwrap_or_default();
@@ -184,7 +184,7 @@ fn change(
     comment: Option<&str>,
     mode: &WriteMode,
 ) -> Result<(), Error> {
-    let old = current.as_ref().map(|now| (&*now.content, &now.metadata));
+    let old = current.as_ref().map(|config| (&*config.content, &config.metadata));
     let action = match (old, new) {
         _ if old == new => "unchanged",
         (None, _) => "create",
@@ -192,7 +192,7 @@ fn change(
         _ => "update",
     };
     current.iter().filter(|_| old != new).for_each(Config::warn_about_grays);
-    let replaces = current.as_ref().map(|now| &*now.md5);
+    let replaces = current.as_ref().map(|config| &*config.md5);
     let pollers = mode.wait.then(|| Pollers::read(session, &key, replaces)).transpose()?;
     let mut md5 = new.map(|(content, _)| content::md5(content));
     if !mode.dry_run && old != new {
@@ -235,8 +235,8 @@ fn read_if(
 ) -> Result<Option<Config>, Error> {
     match (api::read(session, key)?, &write.if_md5) {
         (None, Some(_)) => Err(Error::Conflict(format!("{key} does not exist"))),
-        (Some(now), Some(md5)) if now.md5 != *md5 => {
-            Err(Error::Conflict(format!("{key} has MD5 {}, not {md5}", now.md5)))
+        (Some(config), Some(md5)) if config.md5 != *md5 => {
+            Err(Error::Conflict(format!("{key} has MD5 {}, not {md5}", config.md5)))
         }
         (current, _) => Ok(current),
     }

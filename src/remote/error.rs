@@ -8,10 +8,9 @@ pub const SUCCESS: u8 = 0;
 /// The command ran, with a negative result: not found, different or unhealthy.
 pub const NEGATIVE: u8 = 1;
 
-/// Items that one message lists.
+/// Maximum number of items listed in one message.
 const LISTED_MAX: usize = 100;
 
-/// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]

@@ -60,7 +60,7 @@ fn denial(text: &str, login: &Login) -> String {
     }
 }
 
-/// Explains a failed check of a name. Other texts only lose the frame of a Java exception.
+/// Explains a name validation error. Other texts only have their Java exception wrapper removed.
 pub fn invalid_parameter(text: &str) -> String {
     let text = text.strip_prefix("caused: ").map_or(text, |text| text.trim_end_matches(';'));
     let parts = text.split_once("Param '").and_then(|(_, rest)| rest.split_once("' is illegal, "));

@@ -28,13 +28,10 @@ const LOGIN_EVERY_MS: u64 = 2_000;
 /// The [`HttpError::status`] of a permanent error that no server has reported.
 const LOCAL_ERROR: u16 = 1;
 
-/// A parameter of a request.
 pub type Pair<'a> = (&'a str, &'a str);
 
-/// The body of a successful response.
 type BodyResult = Result<Vec<u8>, HttpError>;
 
-/// How to log in.
 #[derive(Clone, Default)]
 pub enum Login {
     #[default]
@@ -46,7 +43,6 @@ pub enum Login {
     },
 }
 
-/// A failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpError {
     /// HTTP status; 0 if there was no response.
@@ -103,7 +99,6 @@ impl fmt::Display for HttpError {
     }
 }
 
-/// Limits of a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// Maximum idle connections.
@@ -112,7 +107,6 @@ pub struct Limits {
     pub timeout: Duration,
 }
 
-/// The HTTP client for one server.
 pub struct HttpClient {
     agent: Agent,
     /// Without a slash at the end.
@@ -120,7 +114,7 @@ pub struct HttpClient {
     login: Login,
     token: ArcSwapOption<String>,
     clock: Epoch,
-    /// When the last login was, in ms since the start; 0 if there was none.
+    /// Time of the last login, in ms since the start; 0 if there was none.
     logged_in_ms: AtomicU64,
     /// When to log in again, so that the token does not expire; in ms since the start.
     renew_ms: AtomicU64,
@@ -158,11 +152,11 @@ impl HttpClient {
         limits: Limits,
         clock: Epoch,
     ) -> Self {
-        let Limits { connections, timeout: within } = limits;
+        let Limits { connections, timeout } = limits;
         let config = http::config(trust)
             .proxy(Proxy::try_from_env())
             .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_global(Some(within))
+            .timeout_global(Some(timeout))
             .max_idle_connections(connections)
             .max_idle_connections_per_host(connections)
             .user_agent(user_agent);
@@ -189,7 +183,6 @@ impl HttpClient {
         &self.base
     }
 
-    /// The current access token.
     pub fn token(&self) -> Option<Arc<String>> {
         self.token.load_full()
     }
@@ -224,9 +217,6 @@ impl HttpClient {
     }
 
     /// Sends a POST request with a JSON body.
-    ///
-    /// # Errors
-    /// As [`HttpClient::json`].
     pub fn post_json(
         &self,
         path: &str,
@@ -359,18 +349,15 @@ impl HttpClient {
         if status == 200 {
             return Ok(body);
         }
-        let fault = parse_error(status, &body, &self.login);
-        Err(match fault.text == explain::AUTHENTICATION_REQUIRED {
+        let parsed = parse_error(status, &body, &self.login);
+        Err(match parsed.text == explain::AUTHENTICATION_REQUIRED {
             // The import and the bridge use two servers.
-            true => HttpError { text: format!("{}: {}", self.base, fault.text), ..fault },
-            false => fault,
+            true => HttpError { text: format!("{}: {}", self.base, parsed.text), ..parsed },
+            false => parsed,
         })
     }
 
-    /// Logs in with the password, if there is one, from now on at `path`.
-    ///
-    /// # Errors
-    /// The server rejects the login.
+    /// Logs in with the password, if there is one. Later logins also use `path`.
     pub fn log_in_at(&self, path: &'static str) -> Result<(), HttpError> {
         self.log_in(self.login_path.get_or_init(|| path))
     }
@@ -379,19 +366,20 @@ impl HttpClient {
         let Login::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
-        // Without the token: a server checks it instead of the password, also if it has expired.
-        let answered = self.send_once(Method::Post, path, &pairs, &[], None);
-        let text = answered.map_err(|fault| match fault.status {
-            0 => fault,
-            _ => HttpError { text: format!("login as {user} failed: {}", fault.text), ..fault },
+        // Sent without the token: a server would check it instead of the password, even if it has
+        // expired.
+        let result = self.send_once(Method::Post, path, &pairs, &[], None);
+        let text = result.map_err(|error| match error.status {
+            0 => error,
+            _ => HttpError { text: format!("login as {user} failed: {}", error.text), ..error },
         })?;
-        let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
+        let response: Value = serde_json::from_slice(&text).unwrap_or_default();
         // 3.x has an envelope in some versions.
-        let token = answer["accessToken"].as_str().or(answer["data"]["accessToken"].as_str());
+        let token = response["accessToken"].as_str().or(response["data"]["accessToken"].as_str());
         let token = token
             .ok_or_else(|| HttpError::no_response(format!("login as {user} returned no token")))?;
         self.token.store(Some(Arc::new(token.to_owned())));
-        let ttl_s = answer["tokenTtl"].as_u64().or(answer["data"]["tokenTtl"].as_u64());
+        let ttl_s = response["tokenTtl"].as_u64().or(response["data"]["tokenTtl"].as_u64());
         let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));
         self.renew_ms.store(self.clock.elapsed_ms().saturating_add(half_ttl_ms), Ordering::Relaxed);
         Ok(())
@@ -411,11 +399,11 @@ impl HttpClient {
 
 /// Parses an error response: `Result`, the JSON of Nacos' web framework, or plain text.
 fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
-    const SHOWN_CHARACTERS: usize = 300;
+    const MESSAGE_CHARS_MAX: usize = 300;
     let body = String::from_utf8_lossy(body);
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
     let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
-    let text: String = message.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
+    let text: String = message.unwrap_or(body.trim()).chars().take(MESSAGE_CHARS_MAX).collect();
     let text = explain::response(status, &text, login);
     HttpError { status, code: json["code"].as_i64().unwrap_or(0), text }
 }
@@ -435,7 +423,7 @@ fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
     }
 }
 
-/// `old:8848` as `http://old:8848/nacos`.
+/// Normalizes `old:8848` to `http://old:8848/nacos`.
 pub fn base(address: &str) -> String {
     let address = address.trim().trim_end_matches('/');
     let url = match address.contains("://") {
@@ -455,13 +443,13 @@ mod tests {
 
     #[test]
     fn addresses_are_normalized() {
-        for (given, used) in [
+        for (input, expected) in [
             ("old:8848", "http://old:8848/nacos"),
             (" http://old:8848/ ", "http://old:8848/nacos"),
             ("https://old/nacos/", "https://old/nacos"),
             ("http://old:80/registry", "http://old:80/registry"),
         ] {
-            assert_eq!(base(given), used);
+            assert_eq!(base(input), expected);
         }
     }
 
@@ -473,8 +461,12 @@ mod tests {
             value["code"] = code.into();
             assert_eq!(unwrap_envelope(value), expected);
         }
-        let beat = json!({"clientBeatInterval": 5000, "code": 10200});
-        assert_eq!(unwrap_envelope(beat.clone()), Ok(beat), "a beat has a code and no envelope");
+        let heartbeat = json!({"clientBeatInterval": 5000, "code": 10200});
+        assert_eq!(
+            unwrap_envelope(heartbeat.clone()),
+            Ok(heartbeat),
+            "a beat has a code and no envelope"
+        );
         let bad =
             unwrap_envelope(json!({"code": 20004, "message": "resource not found", "data": null}));
         assert!(bad.unwrap_err().is_absent());

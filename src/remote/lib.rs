@@ -39,9 +39,6 @@ pub struct Context<'a> {
 }
 
 /// Runs a command and returns its exit code.
-///
-/// # Errors
-/// See [`Error`].
 pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
     match command {
         Remote::Config { options, command } => {
@@ -93,7 +90,9 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
         ConfigCommand::Put(put) => config::put(session, put, check)?,
         ConfigCommand::Delete { name, write } => config::delete(session, name, write)?,
         ConfigCommand::List(filter) => config::list(session, filter)?,
-        ConfigCommand::History { name, id: Some(id), .. } => config::version(session, name, *id)?,
+        ConfigCommand::History { name, id: Some(id), .. } => {
+            config::print_version(session, name, *id)?
+        }
         ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
         ConfigCommand::Rollback { name, to, comment, write } => {
             config::rollback(session, name, *to, comment.as_deref(), write)?;
@@ -110,7 +109,6 @@ fn client(connection: &Connection, hold: Duration, context: &Context<'_>) -> Res
     Client::new(connection, context.environment, &context.login, hold)
 }
 
-/// Runs a command in the selected namespace.
 fn in_namespace<T>(
     options: &Options,
     is_watch: bool,

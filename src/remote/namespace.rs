@@ -111,7 +111,7 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
         return Err(Error::Input("the namespace public cannot be deleted".to_owned()));
     }
     if !session.has_namespace()? {
-        return Err(Error::NotFound(unknown(session)));
+        return Err(Error::NotFound(unknown_message(session)));
     }
     let consequence = "deleting a namespace does not delete its configs and services; clients \
                        still receive them, and they are listed again if the ID is recreated";
@@ -142,7 +142,7 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
     let get = |path| {
         session.client.call(|http| match http.json(Method::Get, path, &pairs, &[]) {
             // The function mode disables this module.
-            Err(fault) if fault.status == 501 => Ok(Value::Null),
+            Err(error) if error.status == 501 => Ok(Value::Null),
             result => result,
         })
     };
@@ -187,22 +187,23 @@ fn check_id(id: &str) -> Result<(), String> {
 
 /// Checks the syntax of the session's namespace ID.
 pub fn check_session(session: &Session) -> Result<(), Error> {
-    check_id(&session.namespace).map_err(|reason| Error::Input(as_name(session).unwrap_or(reason)))
+    check_id(&session.namespace)
+        .map_err(|reason| Error::Input(explain_display_name(session).unwrap_or(reason)))
 }
 
 /// Explains the mistake if the session's namespace is a display name and not an ID.
-fn as_name(session: &Session) -> Option<String> {
-    let (given, all) = (&session.namespace, readable(&session.client).ok()?);
-    let ids: Vec<_> = all.iter().filter(|it| it.name == *given).map(|it| &*it.id).collect();
-    (!ids.is_empty() && all.iter().all(|it| it.id != *given)).then(|| {
+fn explain_display_name(session: &Session) -> Option<String> {
+    let (input, all) = (&session.namespace, readable(&session.client).ok()?);
+    let ids: Vec<_> = all.iter().filter(|it| it.name == *input).map(|it| &*it.id).collect();
+    (!ids.is_empty() && all.iter().all(|it| it.id != *input)).then(|| {
         let ids = ids.join(" or ");
-        format!("{given:?} is the name of a namespace; specify its ID: {}", escape::line(&ids))
+        format!("{input:?} is the name of a namespace; specify its ID: {}", escape::line(&ids))
     })
 }
 
 /// The message for a namespace ID that does not exist.
-pub fn unknown(session: &Session) -> String {
-    let remedy = as_name(session);
+pub fn unknown_message(session: &Session) -> String {
+    let remedy = explain_display_name(session);
     let remedy = remedy.as_deref().unwrap_or("`nacre namespace list` shows the IDs");
     format!("namespace {} does not exist; {remedy}", session.namespace)
 }
@@ -210,22 +211,22 @@ pub fn unknown(session: &Session) -> String {
 /// Only warns, because clients may use an ID that was never created.
 pub fn warn_if_unknown(session: &Session) {
     if matches!(session.has_namespace(), Ok(false)) {
-        note(&format!("warning: {}", unknown(session)));
+        note(&format!("warning: {}", unknown_message(session)));
     }
 }
 
-/// Names the cause of an error that an unknown namespace explains.
+/// Adds a hint to an error that may be caused by an unknown namespace.
 pub fn diagnose(session: &Session, error: Error) -> Error {
     // Without a connection, each further request would be another failed login.
     let is_unknown =
         || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));
     match error {
         Error::NotFound(text) if is_unknown() => {
-            Error::NotFound(format!("{text}\n{}", unknown(session)))
+            Error::NotFound(format!("{text}\n{}", unknown_message(session)))
         }
-        Error::Denied(text) if is_unknown() => Error::Denied(match as_name(session) {
+        Error::Denied(text) if is_unknown() => Error::Denied(match explain_display_name(session) {
             Some(explanation) => explanation,
-            None => format!("{text}\n{}", unknown(session)),
+            None => format!("{text}\n{}", unknown_message(session)),
         }),
         error => error,
     }

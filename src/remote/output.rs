@@ -51,7 +51,6 @@ pub fn lines(content: &str) -> String {
     content.lines().flat_map(|line| [line, "\n"]).collect()
 }
 
-/// A JSON value as the text of a cell.
 pub fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),

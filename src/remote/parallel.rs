@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// Maximum requests at a time.
+/// Maximum concurrent requests.
 pub const JOBS_MAX: usize = 256;
 
 /// Calls `job` for each item, `jobs` at a time, and returns the results in the order of the items.
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_have_the_order_of_the_items() {
+    fn results_keep_item_order() {
         let items: Vec<u32> = (0..1_000).collect();
         let doubled: Vec<u32> = items.iter().map(|item| item * 2).collect();
         for jobs in [0, 1, 7, 100_000] {

@@ -30,10 +30,7 @@ impl PinnedResolver {
         Self { authority, addresses: Arc::default() }
     }
 
-    /// The pinned addresses.
-    ///
-    /// # Errors
-    /// None are pinned, and the lookup fails.
+    /// The pinned addresses; resolves the name if there are none.
     pub fn addresses(&self) -> io::Result<Arc<Vec<SocketAddr>>> {
         if self.addresses.load().is_empty() {
             self.refresh()?;

@@ -108,28 +108,29 @@ pub fn get(session: &Session, name: &ServiceName) -> Result<(), Error> {
 }
 
 pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
-    let (wanted, enabled, is_guarded) = match command {
+    let (targets, enabled, is_guarded) = match command {
         InstanceCommand::Enable(instances) => (instances, true, false),
         InstanceCommand::Disable { instances, force } => (instances, false, !force),
     };
-    let all = instances(session, &wanted.name)?;
+    let all = instances(session, &targets.name)?;
     // The server accepts unknown addresses without an error.
-    let selected = select(&all, wanted)?;
+    let selected = select(&all, targets)?;
     let serving: Vec<_> = all.iter().filter(|it| it.enabled && it.healthy).collect();
     if is_guarded && !serving.is_empty() && serving.iter().all(|it| selected.contains(it)) {
-        let service = &wanted.name.service;
+        let service = &targets.name.service;
         let text = format!("{service} would have no healthy, enabled instance; use --force");
         return Err(Error::Input(text));
     }
-    let place = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "clusterName": it.cluster });
-    let places = selected.iter().map(place).collect::<Value>().to_string();
-    let change = [("instances", &*places), ("enabled", &*enabled.to_string())];
-    let pairs = [&pairs(session, &wanted.name)[..], &change].concat();
+    let to_json =
+        |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "clusterName": it.cluster });
+    let addresses = selected.iter().map(to_json).collect::<Value>().to_string();
+    let change = [("instances", &*addresses), ("enabled", &*enabled.to_string())];
+    let pairs = [&pairs(session, &targets.name)[..], &change].concat();
     session
         .client
         .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))
         .map_err(|error| {
-            error.during(format_args!("failed to update instances of {}", wanted.name.service))
+            error.during(format_args!("failed to update instances of {}", targets.name.service))
         })?;
     let result = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "cluster": it.cluster, "enabled": enabled });
     session.output.print(&selected.iter().map(result).collect(), || {
@@ -138,20 +139,20 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
     })
 }
 
-fn select<'a>(all: &'a [Instance], wanted: &Instances) -> Result<Vec<&'a Instance>, Error> {
+fn select<'a>(all: &'a [Instance], targets: &Instances) -> Result<Vec<&'a Instance>, Error> {
     let mut selected = Vec::new();
-    for (ip, port) in &wanted.addresses {
-        let (address, service) = (authority(ip, Some(*port)), &wanted.name.service);
-        let is_in_cluster = |it: &&Instance| wanted.cluster.iter().all(|name| *name == it.cluster);
-        let mut found = all.iter().filter(is_in_cluster).filter(|it| it.address() == address);
-        let Some(first) = found.next() else {
+    for (ip, port) in &targets.addresses {
+        let (address, service) = (authority(ip, Some(*port)), &targets.name.service);
+        let is_in_cluster = |it: &&Instance| targets.cluster.iter().all(|name| *name == it.cluster);
+        let mut matches = all.iter().filter(is_in_cluster).filter(|it| it.address() == address);
+        let Some(first) = matches.next() else {
             return Err(Error::NotFound(format!("{service} has no instance {address}")));
         };
-        if found.clone().any(|other| other.cluster != first.cluster) {
+        if matches.clone().any(|other| other.cluster != first.cluster) {
             return Err(Error::Input(format!("{address} is in several clusters; use --cluster")));
         }
         selected.push(first);
-        selected.extend(found);
+        selected.extend(matches);
     }
     Ok(selected)
 }

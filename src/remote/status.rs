@@ -50,7 +50,7 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
 fn server(http: &HttpClient, cluster_id: &str) -> Value {
     let state = http.json(Method::Get, STATE, &[], &[]);
     let error = match &state {
-        Err(fault) => Some(fault.to_string()),
+        Err(failure) => Some(failure.to_string()),
         Ok(state)
             if state["cluster_id"].as_str().is_some_and(|id| id != cluster_id)
                 && state["external_database"] != "true" =>
@@ -59,7 +59,7 @@ fn server(http: &HttpClient, cluster_id: &str) -> Value {
         }
         Ok(_) => {
             let readiness = http.json(Method::Get, "/v3/console/health/readiness", &[], &[]);
-            readiness.err().map(|fault| fault.to_string())
+            readiness.err().map(|failure| failure.to_string())
         }
     };
     let version = state.unwrap_or_default().get("version").cloned();

@@ -29,7 +29,7 @@ use serde_json::json;
 use std::path::Path;
 use workspace::{Item, Workspace};
 
-/// Contents that are downloaded before they are processed.
+/// Maximum number of configs downloaded before they are processed.
 const DOWNLOADS_MAX: usize = 32;
 
 pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
@@ -147,18 +147,18 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         note_unused_comment(&workspace.items);
     }
     if mode.dry_run {
-        let result = upload::changes(session, &mut workspace, apply, &mut report);
+        let result = upload::write_changes(session, &mut workspace, apply, &mut report);
         return report.finish(result, &[]);
     }
     // Fails before the first publish if the directory is read-only.
     workspace.save()?;
     let expected = if mode.wait { expected(session, &workspace.items)? } else { Vec::new() };
-    let result = upload::changes(session, &mut workspace, apply, &mut report)
+    let result = upload::write_changes(session, &mut workspace, apply, &mut report)
         .and_then(|()| upload::confirm(session, &workspace))
         .and_then(|()| upload::log_unchanged(session, &workspace));
     if result.is_ok() {
         workspace.set_applied();
-        upload::unchanged(session, &workspace, apply.force);
+        upload::record_unchanged(session, &workspace, apply.force);
     }
     let result = result.and(workspace.save());
     let pending = match mode.wait && result.is_ok() {

@@ -23,13 +23,13 @@ pub struct Epoch {
 #[derive(Debug)]
 struct Time {
     unix_time: UnixTime,
-    /// Upper bound of the revisions that earlier runs may have shown.
+    /// Upper bound of the revisions that earlier runs may have served.
     revisions_above: u64,
     /// The highest revision that any core has reported.
     revision: AtomicU64,
 }
 
-/// Upper bounds of what earlier runs showed to clients.
+/// Upper bounds of what earlier runs served to clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct EarlierRuns {
     /// The latest time, Unix ms.
@@ -70,7 +70,6 @@ impl Epoch {
         self.time.unix_time.at(self.elapsed_ms())
     }
 
-    /// See [`UnixTime::behind_ms`].
     pub fn behind_ms(&self) -> u64 {
         self.time.unix_time.behind_ms()
     }
@@ -90,7 +89,7 @@ impl Epoch {
         self.time.revision.fetch_max(revision, Ordering::Relaxed);
     }
 
-    /// The highest revision in use. May miss those of the last moment.
+    /// The highest revision in use. May miss the most recent ones.
     pub fn revision(&self) -> u64 {
         self.time.revision.load(Ordering::Relaxed).max(self.unix_ms())
     }
@@ -104,7 +103,6 @@ pub struct ClockSync {
 }
 
 impl ClockSync {
-    /// Creates the only one of this epoch.
     pub fn new(epoch: Epoch) -> Self {
         Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
     }
@@ -142,7 +140,6 @@ pub fn wall_ms() -> u64 {
     wall.as_millis() as u64
 }
 
-/// One core's clock.
 #[derive(Debug)]
 pub struct Clock {
     epoch: Epoch,

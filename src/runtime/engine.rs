@@ -69,9 +69,9 @@ pub struct Config {
     pub ring_slots: Option<u32>,
     /// Receive buffers of a ring; a power of two.
     pub receive_buffers: u16,
-    /// Bytes of each.
+    /// Size of each receive buffer.
     pub receive_buffer_bytes: u32,
-    /// Bytes that may wait for one client before it is disconnected.
+    /// Unsent bytes for one client above which it is disconnected.
     pub backlog_bytes_max: usize,
 }
 
@@ -90,19 +90,17 @@ impl Default for Config {
 
 /// Receives the events of an engine's sockets.
 pub trait Handler {
-    /// A connection was accepted.
     fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr);
     /// Bytes were received, in order. The slice is valid only during this call.
     fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]);
-    /// The kernel took bytes; `backlog_bytes` still wait. For small sends that leave no backlog the
-    /// call may come late.
+    /// The kernel accepted bytes; `backlog_bytes` are still queued. For small sends that leave no
+    /// backlog the call may come late.
     fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize);
     /// The connection has ended. Called exactly once per `accepted`; no further call names
     /// `socket`.
     fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause);
 }
 
-/// What a turn did.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// Events handled.
@@ -113,7 +111,7 @@ pub struct Progress {
     pub tasks: bool,
 }
 
-/// The sockets of one core. Made and used on that core's thread only.
+/// The sockets of one core. Created and used on that core's thread only.
 pub struct Engine(Inner);
 
 enum Inner {
@@ -135,7 +133,7 @@ impl Engine {
     /// `core_waker` is an eventfd that other threads write to wake the core; it need not be read.
     ///
     /// # Errors
-    /// What the host does not offer, with the remedy.
+    /// The host lacks a required feature or resource; the error names the remedy.
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
         Ok(Self(match config.kind {
             Kind::IoUring => Inner::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
@@ -144,9 +142,6 @@ impl Engine {
     }
 
     /// Binds ports and opens them at once: [`Self::bind`] and [`Self::open_ports`].
-    ///
-    /// # Errors
-    /// [`EngineError::Listen`]; ports bound before the error stay bound.
     pub fn listen(&mut self, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>, EngineError> {
         let bound = self.bind(addresses)?;
         self.open_ports()?;
@@ -162,7 +157,7 @@ impl Engine {
         let listeners = either!(self, engine => &mut engine.listeners);
         let mut bound = Vec::with_capacity(addresses.len());
         for &address in addresses {
-            let listener = listen::bound(address)?;
+            let listener = listen::bind_listener(address)?;
             bound.push(listener.address);
             listeners.push(listener);
         }
@@ -170,9 +165,6 @@ impl Engine {
     }
 
     /// Starts to accept connections on the bound ports.
-    ///
-    /// # Errors
-    /// [`EngineError::Listen`]; ports opened before the error stay open.
     pub fn open_ports(&mut self) -> Result<(), EngineError> {
         either!(self, engine => engine.open_ports())
     }
@@ -211,7 +203,7 @@ impl Engine {
     /// ([`Progress::tasks`]).
     ///
     /// # Errors
-    /// The user's limit of watched descriptors.
+    /// The user's limit of watched descriptors is reached.
     pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
         either!(self, engine => engine.watch_tasks(descriptor))
     }

@@ -34,7 +34,7 @@ pub use slices::{cooperate, for_each};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};
-pub use wakers::Sleepers;
+pub use wakers::WakerSet;
 
 use descriptors::Descriptors;
 use rustix::thread::CpuSet;
@@ -54,8 +54,7 @@ use timers::Timers;
 /// loop of a core polls them when its engine reports that they are ready.
 const ROUNDS_PER_POLL: u32 = 128;
 
-/// The executor of one thread.
-struct Local {
+struct LocalExecutor {
     tasks: Tasks,
     root: Arc<Root>,
     timers: Timers,
@@ -65,21 +64,21 @@ struct Local {
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds: Cell<u32>,
-    /// When sliced work must yield; `None` until some runs in this round.
+    /// When sliced work must yield; `None` until any runs in this round.
     slice_end: Cell<Option<Instant>>,
 }
 
 thread_local! {
-    static CURRENT: RefCell<Option<Rc<Local>>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<Rc<LocalExecutor>>> = const { RefCell::new(None) };
 }
 
-fn current() -> Rc<Local> {
+fn current() -> Rc<LocalExecutor> {
     let local = CURRENT.with_borrow(Clone::clone);
     local.expect("tasks, timers and descriptors are used on a thread that runs an executor")
 }
 
 /// Stops the executor of this thread when dropped, and drops its tasks.
-struct Guard(Rc<Local>);
+struct Guard(Rc<LocalExecutor>);
 
 impl Drop for Guard {
     fn drop(&mut self) {
@@ -100,7 +99,7 @@ impl Drop for Guard {
 /// are dropped then.
 ///
 /// # Errors
-/// The file limit.
+/// The open-files limit is reached.
 ///
 /// # Panics
 /// If the thread runs an executor already.
@@ -110,7 +109,7 @@ pub fn run<T>(work: impl Future<Output = T>) -> io::Result<T> {
 
 fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Result<T> {
     let remote = Arc::new(Remote::new()?);
-    let local = Rc::new(Local {
+    let local = Rc::new(LocalExecutor {
         descriptors: Descriptors::new(&remote)?,
         tasks: Tasks::new(Arc::clone(&remote)),
         root: Arc::new(Root::new(remote)),
@@ -121,8 +120,8 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         rounds: Cell::new(0),
         slice_end: Cell::new(None),
     });
-    let before = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
-    assert!(before.is_none(), "one executor a thread");
+    let previous = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
+    assert!(previous.is_none(), "one executor a thread");
     let local = Guard(local);
     let waker = Waker::from(Arc::clone(&local.0.root));
     let mut cx = Context::from_waker(&waker);
@@ -139,7 +138,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
     }
 }
 
-impl Local {
+impl LocalExecutor {
     /// Between two rounds: blocks if no task is ready; otherwise polls the descriptors now and
     /// then.
     fn park(&self) {
@@ -160,7 +159,6 @@ impl Local {
         self.timers.fire();
     }
 
-    /// Like `park`, in simulated time.
     #[cfg(any(test, feature = "simulation"))]
     fn park_simulated(&self) {
         simulated::advance_round();
@@ -208,9 +206,6 @@ pub fn next_timer() -> Option<Duration> {
 }
 
 /// A descriptor that is readable while [`poll_events`] has something to do.
-///
-/// # Errors
-/// The file limit.
 pub fn descriptor() -> io::Result<OwnedFd> {
     current().descriptors.descriptor()
 }

@@ -100,15 +100,14 @@ pub fn set_limit(bytes: u64) {
 
 /// Whether this many further bytes fit below the limit. Counts a rejection otherwise.
 pub fn admit(bytes: usize) -> bool {
-    counted(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
+    record_admission(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
 }
 
-/// The heap size from which buffers are rejected.
 pub fn limit() -> u64 {
     LIMIT.load(Relaxed)
 }
 
-/// Counts as allocated until it is dropped, so that two threads cannot be promised the same room.
+/// Counts as allocated until it is dropped, so that two threads cannot reserve the same memory.
 #[derive(Debug)]
 pub struct Reservation(isize);
 
@@ -120,7 +119,7 @@ impl Drop for Reservation {
     }
 }
 
-/// Reserves room for a buffer that is about to be built. Counts a rejection if there is none.
+/// Reserves memory for a buffer that is about to be built. Counts a rejection if it does not fit.
 pub fn reserve(bytes: usize) -> Option<Reservation> {
     if bytes <= UNCHECKED_BYTES {
         return Some(Reservation(0));
@@ -139,7 +138,7 @@ pub fn admit_request(buffered: usize, request: usize) -> bool {
 /// close it, so the threshold is higher than for anything else.
 pub fn admit_backlog(bytes: usize) -> bool {
     let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
-    bytes <= UNCHECKED_BYTES || counted(allocated() <= limit())
+    bytes <= UNCHECKED_BYTES || record_admission(allocated() <= limit())
 }
 
 /// Buffers and connections that were rejected.
@@ -148,7 +147,7 @@ pub fn rejections() -> u64 {
 }
 
 /// Counts a rejection unless `is_admitted`, and returns it.
-pub fn counted(is_admitted: bool) -> bool {
+pub fn record_admission(is_admitted: bool) -> bool {
     if !is_admitted {
         REJECTIONS.fetch_add(1, Relaxed);
     }

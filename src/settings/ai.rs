@@ -71,7 +71,7 @@ fn allowed_addresses(reader: &mut Reader<'_>) -> Vec<String> {
     let (value, origin) = reader.text(key);
     let entries = || list::words(&value);
     if let Some(entry) = entries().find(|entry| Network::parse(entry).is_none()) {
-        let reason = format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed());
+        let reason = format!("invalid entry '{entry}'; allowed: {}", key.value_type.allowed());
         reader.reject(key, &value, origin, reason);
     }
     entries().map(str::to_owned).collect()
@@ -92,7 +92,7 @@ fn import_endpoints(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
         return endpoints;
     }
     if !Endpoint::parse(&url).is_ok_and(|endpoint| endpoint.is_http()) {
-        reader.reject(key, &url, origin, key.shape.invalid());
+        reader.reject(key, &url, origin, key.value_type.invalid());
     }
     endpoints.insert("mcp-registry-protocol".to_owned(), url);
     endpoints

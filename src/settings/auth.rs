@@ -30,9 +30,7 @@ pub struct AuthSettings {
     pub unbound_tokens: UnboundTokens,
     /// The LDAP directory with further users.
     pub directory: Option<LdapConfig>,
-    /// The OIDC identity provider.
     pub oidc: Option<OidcSettings>,
-    /// The external authorization service.
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     pub signer: Option<Signer>,
     /// The signing key is read from the properties file, because no source with a higher precedence
@@ -43,12 +41,12 @@ pub struct AuthSettings {
 impl PartialEq for AuthSettings {
     /// Does not compare the keys, which are secret.
     fn eq(&self, other: &Self) -> bool {
-        let of = |settings: &Self| {
+        let fields = |settings: &Self| {
             let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *settings;
             let keys = (settings.signer.is_some(), settings.key_in_file);
             (clients, admin, console, token_ttl_s, token_cache, keys)
         };
-        of(self) == of(other)
+        fields(self) == fields(other)
             && self.unbound_tokens == other.unbound_tokens
             && self.directory == other.directory
             && self.oidc == other.oidc
@@ -59,10 +57,10 @@ impl PartialEq for AuthSettings {
 impl Eq for AuthSettings {}
 
 impl AuthSettings {
-    /// The policy for the cores. `kept` is this node's copy of the replicated key.
-    pub fn policy(&self, kept: Option<Vec<u8>>) -> Policy {
+    /// The policy for the cores. `stored_key` is this node's copy of the replicated key.
+    pub fn policy(&self, stored_key: Option<Vec<u8>>) -> Policy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
-        let keys = Arc::new(TokenKeys::new(self.signer.clone(), kept));
+        let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
         let directory = self.directory.clone();
         let oidc = self.oidc.clone().map(|rules| Arc::new(Oidc::new(rules)));
         Policy {
@@ -83,8 +81,8 @@ impl AuthSettings {
 
 /// The first address that other machines can reach.
 fn external_address(settings: &Settings) -> Option<&SocketAddr> {
-    let beyond = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
-    settings.http.iter().chain(&settings.grpc).find(beyond)
+    let is_external = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
+    settings.http.iter().chain(&settings.grpc).find(is_external)
 }
 
 impl Settings {
@@ -94,8 +92,8 @@ impl Settings {
     }
 }
 
-/// Reads the settings. An invalid signing key stops the start, even if authentication is off. The
-/// exception is a key that came with Nacos ([`ignored_key`]).
+/// An invalid signing key aborts startup, even if authentication is off. The exception is a default
+/// key of Nacos ([`ignored_key`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
     let clients = switch(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
     let kind = kind(reader);
@@ -140,8 +138,8 @@ fn kind(reader: &mut Reader<'_>) -> Kind {
         "ldap" => Kind::Ldap,
         "oidc" => Kind::Oidc,
         _ => {
-            let why = "unsupported authentication provider; allowed: nacos, ldap or oidc";
-            reader.reject(&keys::AUTH_TYPE, &name, origin, why.to_owned());
+            let reason = "unsupported authentication provider; allowed: nacos, ldap or oidc";
+            reader.reject(&keys::AUTH_TYPE, &name, origin, reason.to_owned());
             Kind::Local
         }
     }
@@ -163,9 +161,9 @@ pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
     };
     match trust {
         Ok(trust) => Some(trust),
-        Err(why) => {
-            let why = format!("{why}; allowed: a PEM file with CA certificates");
-            reader.reject(key, &file, origin, why);
+        Err(reason) => {
+            let reason = format!("{reason}; allowed: a PEM file with CA certificates");
+            reader.reject(key, &file, origin, reason);
             None
         }
     }
@@ -187,7 +185,7 @@ pub fn read_signing_key(
 ) -> Result<Option<Signer>, String> {
     let bytes = read_bounded(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let mut layers = Layers::default();
-    layers.add_file(path, &bytes).map_err(|why| format!("{}: {why}", path.display()))?;
+    layers.add_file(path, &bytes).map_err(|reason| format!("{}: {reason}", path.display()))?;
     layers.add_environment(&environment);
     let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
     if let Some((_, origin)) =
@@ -197,25 +195,25 @@ pub fn read_signing_key(
     }
     let signer = signer(&mut reader);
     match reader.errors.first() {
-        Some(refusal) => Err(refusal.to_string()),
+        Some(first) => Err(first.to_string()),
         None => Ok(signer),
     }
 }
 
 fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
     let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
-    if came_with_nacos(&value, &origin) {
+    if is_nacos_default(&value, &origin) {
         return None;
     }
     match token::decode_key(&value) {
         Ok(key) => Signer::new(&key),
-        Err(why) => {
-            let why = format!(
-                "{why}; allowed: Base64 of at least 32 random bytes (openssl rand -base64 48), or \
+        Err(reason) => {
+            let reason = format!(
+                "{reason}; allowed: Base64 of at least 32 random bytes (openssl rand -base64 48), or \
                  an empty value to use a generated key"
             );
             // The value is a secret or was meant to be one.
-            reader.reject(&keys::TOKEN_KEY, NOT_SHOWN, origin, why);
+            reader.reject(&keys::TOKEN_KEY, NOT_SHOWN, origin, reason);
             None
         }
     }
@@ -229,14 +227,14 @@ pub(super) fn is_published(value: &str) -> bool {
 
 /// Whether a signing key was inherited from the example files of Nacos or its images. The generated
 /// key replaces it. A published key on the command line is a deliberate choice, and an error.
-fn came_with_nacos(value: &str, origin: &Origin) -> bool {
+fn is_nacos_default(value: &str, origin: &Origin) -> bool {
     !matches!(origin, Origin::Flag { .. }) && is_published(value)
 }
 
-/// The warning that such a key is not used.
+/// The warning that a default key of Nacos is ignored.
 pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
     let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
-    came_with_nacos(&value, &origin).then(|| {
+    is_nacos_default(&value, &origin).then(|| {
         format!(
             "{} is ignored: the key in {origin} was published, so anyone could forge tokens with \
              it; using a generated key, which all nodes share and keep across restarts. Remove \

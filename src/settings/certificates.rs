@@ -75,10 +75,6 @@ pub struct CertificateFiles {
 }
 
 impl Certificates {
-    /// Reads the files.
-    ///
-    /// # Errors
-    /// Which one cannot be read, and why.
     pub fn read(&self) -> Result<CertificateFiles, String> {
         let (own, key) = match &self.own {
             IdentitySource::Files { chain, key, .. } => (read(chain)?, read(key)?),
@@ -92,16 +88,16 @@ impl Certificates {
     }
 
     /// # Errors
-    /// Which file is wrong, and what was expected.
+    /// A file is invalid; the message names it and what was expected.
     pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
-        let rules = ServerOptions {
+        let options = ServerOptions {
             identity: self.identity(files)?,
             clients: self.clients(files)?,
             versions: &self.versions,
             ciphers: &self.ciphers,
             alpn: self.alpn,
         };
-        rules.config().map_err(|error| error.to_string())
+        options.config().map_err(|error| error.to_string())
     }
 
     fn identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
@@ -150,7 +146,7 @@ impl Certificates {
                 let config = certificates.config(&files);
                 Ok((files, config))
             });
-            let why = match read.await {
+            let reason = match read.await {
                 Ok((files, _)) if used.as_ref() == Some(&files) => continue,
                 Ok((files, Ok(config))) => {
                     port.set_config(config);
@@ -163,10 +159,10 @@ impl Certificates {
                     );
                     continue;
                 }
-                Ok((_, Err(why))) | Err(why) => why,
+                Ok((_, Err(reason))) | Err(reason) => reason,
             };
             let failures = match &last_error {
-                Some((last, failures)) if *last == why => failures + 1,
+                Some((last, failures)) if *last == reason => failures + 1,
                 _ => 1,
             };
             // On the first failure, the files may be only partly updated.
@@ -174,11 +170,11 @@ impl Certificates {
                 tracing::warn!(
                     target: "nacre::boot::certificates",
                     port = %name,
-                    error = %why,
+                    error = %reason,
                     "failed to reload the TLS certificate; keeping the previous one"
                 );
             }
-            last_error = Some((why, failures));
+            last_error = Some((reason, failures));
         }
     }
 }

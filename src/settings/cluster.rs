@@ -18,9 +18,8 @@ use std::time::Duration;
 const LIST_FILE: &str = "cluster.conf";
 
 /// Length at which an invalid list is truncated in messages.
-const LIST_CHARS_SHOWN: usize = 200;
+const LIST_CHARS_MAX: usize = 200;
 
-/// The settings of a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterSettings {
     /// This node's address, as it is in the list.
@@ -56,7 +55,6 @@ impl AddressServer {
     }
 }
 
-/// The address server, if one is configured.
 pub(super) fn address_server(
     reader: &mut Reader<'_>,
     settings: &Settings,
@@ -78,7 +76,7 @@ pub(super) fn address_server(
     })
 }
 
-/// Reads the settings. `None` if the node runs alone.
+/// `None` if the node is standalone.
 pub(super) fn read(
     reader: &mut Reader<'_>,
     sources: &Sources,
@@ -92,17 +90,12 @@ pub(super) fn read(
     if members.len() < 2 {
         return None;
     }
-    let refuse = |reader: &mut Reader<'_>, why: String| {
+    let reject = |reader: &mut Reader<'_>, reason: String| {
         let value = members.iter().cloned().collect::<Vec<_>>().join(",");
-        reader.push(SettingError {
-            key: key.to_owned(),
-            value,
-            origin: origin.clone(),
-            reason: why,
-        });
+        reader.push(SettingError { key: key.to_owned(), value, origin: origin.clone(), reason });
     };
     if members.len() > MEMBERS_MAX {
-        refuse(
+        reject(
             reader,
             format!("too many members ({}); allowed: at most {MEMBERS_MAX}", members.len()),
         );
@@ -114,18 +107,18 @@ pub(super) fn read(
         Some(Ok(secret)) => secret,
         Some(Err(())) => return None,
         None => {
-            let why = "a cluster requires a shared secret: create one with head -c 32 \
+            let reason = "a cluster requires a shared secret: create one with head -c 32 \
                        /dev/urandom | base64 > FILE, copy it to every node and set \
                        nacre.cluster.secret.file; allowed without a secret: one member, or \
                        nacos.standalone=true";
-            refuse(reader, why.to_owned());
+            reject(reader, reason.to_owned());
             return None;
         }
     };
     let address = match own {
         Ok(address) => address,
-        Err(why) => {
-            refuse(reader, why);
+        Err(reason) => {
+            reject(reader, reason);
             return None;
         }
     };
@@ -155,12 +148,13 @@ fn timing(reader: &mut Reader<'_>) -> Timing {
     let election = Duration::from_millis(reader.integer(&keys::RAFT_ELECTION));
     let ratio = Timing::HEARTBEATS_PER_ELECTION_MIN;
     if election < heartbeat * ratio {
-        let is_given = reader.configured(&keys::RAFT_ELECTION).is_some();
-        let key = if is_given { &keys::RAFT_ELECTION } else { &keys::RAFT_HEARTBEAT };
+        let is_configured = reader.configured(&keys::RAFT_ELECTION).is_some();
+        let key = if is_configured { &keys::RAFT_ELECTION } else { &keys::RAFT_HEARTBEAT };
         let (value, origin) = reader.text(key);
         let (election, heartbeat) = (keys::RAFT_ELECTION.name, keys::RAFT_HEARTBEAT.name);
-        let why = format!("{election} is too short; allowed: at least {ratio} times {heartbeat}");
-        reader.reject(key, &value, origin, why);
+        let reason =
+            format!("{election} is too short; allowed: at least {ratio} times {heartbeat}");
+        reader.reject(key, &value, origin, reason);
     }
     Timing { heartbeat, election }
 }
@@ -171,18 +165,18 @@ fn member_list(
     sources: &Sources,
     settings: &Settings,
 ) -> Option<(BTreeSet<String>, &'static str, Origin)> {
-    let given =
+    let configured =
         settings.address_server.is_none().then(|| reader.configured(&keys::MEMBERS)).flatten();
-    let given = given.map(|(text, origin)| (text, keys::MEMBERS.name, origin));
+    let configured = configured.map(|(text, origin)| (text, keys::MEMBERS.name, origin));
     let files = sources.member_files.iter().map(|(path, text)| {
         (text.clone(), LIST_FILE, Origin::File { path: path.clone(), line: 0 })
     });
-    for (text, key, origin) in given.into_iter().chain(files) {
+    for (text, key, origin) in configured.into_iter().chain(files) {
         match members::parse(&text) {
-            Ok(found) if found.is_empty() => {}
-            Ok(found) => return Some((found, key, origin)),
+            Ok(list) if list.is_empty() => {}
+            Ok(list) => return Some((list, key, origin)),
             Err(error) => {
-                let value = text.trim().chars().take(LIST_CHARS_SHOWN).collect();
+                let value = text.trim().chars().take(LIST_CHARS_MAX).collect();
                 reader.push(SettingError {
                     key: key.to_owned(),
                     value,
@@ -243,8 +237,8 @@ fn own_address(
         };
         member_port.parse() == Ok(port) && resolve(host).into_iter().any(listens)
     };
-    let mut found = members.iter().filter(is_own);
-    match (found.next(), found.next()) {
+    let mut matches = members.iter().filter(is_own);
+    match (matches.next(), matches.next()) {
         (Some(own), None) => Ok(own.clone()),
         (None, _) => Err(format!(
             "none of the members is this node, whose HTTP port is {port} on {}; set \
@@ -260,12 +254,9 @@ fn own_address(
 }
 
 /// The text of a file with the secret.
-///
-/// # Errors
-/// It cannot be read, or is no text.
 pub fn read_secret(path: &Path) -> Result<String, String> {
     let bytes = read_bounded(path).map_err(|error| error.to_string())?;
-    text::decode(&bytes).map(|read| read.text).map_err(|why| why.to_string())
+    text::decode(&bytes).map(|read| read.text).map_err(|reason| reason.to_string())
 }
 
 fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
@@ -275,12 +266,12 @@ fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
 
 /// `None` if no secret is set; `Err` if it is invalid.
 fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
-    let (text, key, shown, origin) = match reader.configured(&keys::CLUSTER_SECRET_FILE) {
+    let (text, key, value, origin) = match reader.configured(&keys::CLUSTER_SECRET_FILE) {
         Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {
             Ok(text) => (text, &keys::CLUSTER_SECRET_FILE, path, origin),
-            Err(why) => {
-                let why = format!("{why}; allowed: a file with the secret in its first line");
-                reader.reject(&keys::CLUSTER_SECRET_FILE, &path, origin, why);
+            Err(reason) => {
+                let reason = format!("{reason}; allowed: a file with the secret in its first line");
+                reader.reject(&keys::CLUSTER_SECRET_FILE, &path, origin, reason);
                 return Some(Err(()));
             }
         },
@@ -292,7 +283,7 @@ fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
     match Secret::read(&text) {
         Ok(secret) => Some(Ok(secret)),
         Err(error) => {
-            reader.reject(key, &shown, origin, error.to_string());
+            reader.reject(key, &value, origin, error.to_string());
             Some(Err(()))
         }
     }

@@ -37,20 +37,20 @@ pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<Datab
     let mut targets = Vec::new();
     for keys in SERVERS.into_iter().take(reader.integer(&keys::DB_NUM) as usize) {
         match target(reader, platform, keys) {
-            Some(found) => targets.extend(found),
+            Some(parsed) => targets.extend(parsed),
             None => {
-                let why = format!("missing database URL: set {}", keys[0].name);
-                reader.reject(&keys::DATASOURCE, platform.name(), origin.clone(), why);
+                let reason = format!("missing database URL: set {}", keys[0].name);
+                reader.reject(&keys::DATASOURCE, platform.name(), origin.clone(), reason);
             }
         }
     }
-    let patience = Duration::from_millis(reader.integer(&keys::DB_PATIENCE));
+    let timeout = Duration::from_millis(reader.integer(&keys::DB_PATIENCE));
     let both_names = reader.flag(&keys::DB_BOTH_NAMES);
     let prunes_history = reader.configured(&keys::RETENTION).is_some();
     let settings = DatabaseSettings {
         targets,
         both_names,
-        startup_timeout: patience,
+        startup_timeout: timeout,
         prunes_history,
         reads_configs,
     };
@@ -96,7 +96,8 @@ pub(super) fn variable_warnings(
     database: Option<&DatabaseSettings>,
 ) -> Option<String> {
     let get = |name: &str| {
-        let found = environment.iter().find(|(known, value)| known == name && !value.is_empty());
+        let found =
+            environment.iter().find(|(variable, value)| variable == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     };
     let Some(database) = database else {
@@ -120,18 +121,20 @@ pub(super) fn variable_warnings(
 }
 
 fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
-    let mut wanted = None;
+    let mut selected = None;
     for key in [&keys::DATASOURCE_OLD, &keys::DATASOURCE] {
         let Some((value, origin)) = reader.configured(key) else { continue };
         let is = |word: &str| word.eq_ignore_ascii_case(&value);
-        let found = [Platform::MySql, Platform::PostgreSql].into_iter().find(|of| is(of.name()));
-        wanted = found.map(|platform| (platform, origin.clone()));
-        if wanted.is_none() && !["derby", "embedded"].into_iter().any(is) {
-            let why = "unsupported database; allowed: mysql, postgresql, embedded or derby";
-            reader.reject(key, &value, origin, why.to_owned());
+        let found = [Platform::MySql, Platform::PostgreSql]
+            .into_iter()
+            .find(|candidate| is(candidate.name()));
+        selected = found.map(|platform| (platform, origin.clone()));
+        if selected.is_none() && !["derby", "embedded"].into_iter().any(is) {
+            let reason = "unsupported database; allowed: mysql, postgresql, embedded or derby";
+            reader.reject(key, &value, origin, reason.to_owned());
         }
     }
-    wanted
+    selected
 }
 
 /// The servers of one URL; `None`: there is no URL. User and password are those of the first URL,
@@ -150,8 +153,8 @@ fn target(
     let password = Password(or_first(password, &keys::DB_PASSWORD));
     let targets =
         Target::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
-    Some(targets.unwrap_or_else(|why| {
-        reader.reject(url_key, &url, origin, why);
+    Some(targets.unwrap_or_else(|reason| {
+        reader.reject(url_key, &url, origin, reason);
         Vec::new()
     }))
 }

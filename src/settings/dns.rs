@@ -22,7 +22,7 @@ const NACOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 const PRIVATE_NETWORKS: [&str; 5] =
     ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
-/// Reads the settings. `None` if DNS is disabled.
+/// `None` if DNS is disabled.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::DnsSettings> {
     let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
     let listen = listen(reader, settings, as_nacos)?;
@@ -80,8 +80,8 @@ fn listen(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Optio
     let mut others = settings.http.iter().chain(&settings.grpc).chain(console).chain(peers);
     if others.any(|other| other.port() == port) {
         let (value, origin) = reader.text(key);
-        let why = "conflicts with another port of this node; allowed: any other port".to_owned();
-        reader.reject(key, &value, origin, why);
+        let reason = "conflicts with another port of this node; allowed: any other port".to_owned();
+        reader.reject(key, &value, origin, reason);
         return None;
     }
     let defaults = || default_hosts.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
@@ -92,14 +92,14 @@ fn zone(reader: &mut Reader<'_>) -> Option<Zone> {
     let (value, origin) = reader.text(&keys::DNS_ZONE);
     let zone = Zone::parse(&value);
     if zone.is_none() {
-        let why = "invalid domain; allowed: labels of letters, digits and hyphens, separated by \
+        let reason = "invalid domain; allowed: labels of letters, digits and hyphens, separated by \
                    dots, such as nacos.example.com; at most 126 characters";
-        reader.reject(&keys::DNS_ZONE, &value, origin, why.to_owned());
+        reader.reject(&keys::DNS_ZONE, &value, origin, reason.to_owned());
     }
     let (namespace, origin) = reader.text(&keys::DNS_NAMESPACE);
     if namespace.len() > LABEL_BYTES_MAX {
-        let why = format!("too long; allowed: at most {LABEL_BYTES_MAX} characters");
-        reader.reject(&keys::DNS_NAMESPACE, &namespace, origin, why);
+        let reason = format!("too long; allowed: at most {LABEL_BYTES_MAX} characters");
+        reader.reject(&keys::DNS_NAMESPACE, &namespace, origin, reason);
     }
     Some(zone?.with_defaults(&reader.text(&keys::DNS_GROUP).0, &namespace))
 }
@@ -111,8 +111,8 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
     match parts.map(|part| read(part).ok_or(part)).collect() {
         Ok(list) => list,
         Err(part) => {
-            let why = format!("invalid entry '{part}'; allowed: {}", key.shape.allowed());
-            reader.reject(key, &value, origin, why);
+            let reason = format!("invalid entry '{part}'; allowed: {}", key.value_type.allowed());
+            reader.reject(key, &value, origin, reason);
             Vec::new()
         }
     }
@@ -133,9 +133,9 @@ fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> O
     if has_access_control(settings)
         && let Some((value, origin)) = reader.configured(&keys::DNS_PORT)
     {
-        let why = "access control is enabled, but DNS has no authentication: list the namespaces \
+        let reason = "access control is enabled, but DNS has no authentication: list the namespaces \
                    that all DNS clients may read, such as nacre.dns.namespaces=public";
-        reader.reject(&keys::DNS_PORT, &value, origin, why.to_owned());
+        reader.reject(&keys::DNS_PORT, &value, origin, reason.to_owned());
     }
     None
 }
@@ -173,8 +173,8 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         }
         if upstreams.is_empty() && reader.configured(key).is_none() {
             let (value, origin) = reader.text(&keys::DNS_FORWARD);
-            let why = format!("missing upstream servers: set {}", key.name);
-            reader.reject(&keys::DNS_FORWARD, &value, origin, why);
+            let reason = format!("missing upstream servers: set {}", key.name);
+            reader.reject(&keys::DNS_FORWARD, &value, origin, reason);
         }
     }
     let is_own = |at: &SocketAddr| {
@@ -189,7 +189,7 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
             upstreams.push(address);
         }
     }
-    let why = match upstreams.len() {
+    let reason = match upstreams.len() {
         _ if upstreams.iter().any(is_own) => "the upstream server is this node itself".to_owned(),
         count if count > UPSTREAMS_MAX => {
             format!("too many servers ({count}); allowed: at most {UPSTREAMS_MAX}")
@@ -197,11 +197,11 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         _ => return upstreams,
     };
     let (value, origin) = reader.text(key);
-    reader.reject(key, &value, origin, why);
+    reader.reject(key, &value, origin, reason);
     Vec::new()
 }
 
-/// The address by which others know this node.
+/// The address that this node advertises.
 fn own_ip(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> IpAddr {
     let listened = listen.iter().map(SocketAddr::ip).find(|ip| !ip.is_unspecified());
     let named = || reader.configured(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());

@@ -16,8 +16,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
     let trust = || super::auth::trust(reader, &keys::EXT_AUTHZ_AUTHORITIES);
     let address = match Address::parse(address.trim(), trust) {
         Ok(address) => address,
-        Err(why) => {
-            reader.reject(&keys::EXT_AUTHZ, &address, origin, why.to_string());
+        Err(reason) => {
+            reader.reject(&keys::EXT_AUTHZ, &address, origin, reason.to_string());
             return None;
         }
     };
@@ -37,7 +37,7 @@ fn namespaces(reader: &mut Reader<'_>, lacks_address: bool) -> Vec<String> {
     let (text, origin) = reader.text(key);
     let names = list::words(&text);
     let names: Vec<String> = names.map(str::to_owned).collect();
-    let why = match (lacks_address, names.len()) {
+    let reason = match (lacks_address, names.len()) {
         (true, 0) => return names,
         (true, _) => format!("missing authorization service: set {}", keys::EXT_AUTHZ.name),
         (false, 0) => {
@@ -51,6 +51,6 @@ fn namespaces(reader: &mut Reader<'_>, lacks_address: bool) -> Vec<String> {
         }
         (false, _) => return names,
     };
-    reader.reject(key, &text, origin, why);
+    reader.reject(key, &text, origin, reason);
     names
 }

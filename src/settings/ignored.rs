@@ -17,9 +17,9 @@ pub(super) fn warnings(
     settings: &Settings,
 ) -> Vec<String> {
     let layers = reader.layers;
-    let unknown = layers.unknown().into_iter().map(|(name, given)| match keys::nearest(name) {
-        Some(near) => format!("{} (nearest: {near})", escape_invisible(&given.printable(name))),
-        None => escape_invisible(&given.printable(name)),
+    let unknown = layers.unknown().into_iter().map(|(name, value)| match keys::nearest(name) {
+        Some(near) => format!("{} (nearest: {near})", escape_invisible(&value.printable(name))),
+        None => escape_invisible(&value.printable(name)),
     });
     let causes = [
         ("unknown keys are ignored:", unknown.collect()),
@@ -44,7 +44,7 @@ pub(super) fn warnings(
     let mut warnings: Vec<String> = causes
         .into_iter()
         .filter(|(_, names)| !names.is_empty())
-        .map(|(cause, names)| format!("{cause} {}", listed(names)))
+        .map(|(cause, names)| format!("{cause} {}", format_list(names)))
         .collect();
     warnings.extend(non_utf8_warning(reader, sources));
     warnings.extend(settings.inventory.ignored.iter().filter_map(conflict_or_file));
@@ -71,7 +71,7 @@ pub(super) fn inactive(settings: &Settings) -> Vec<String> {
         }
     }
     let warning = |(requires, names)| {
-        format!("inactive settings are ignored: {} (requires {requires})", listed(names))
+        format!("inactive settings are ignored: {} (requires {requires})", format_list(names))
     };
     by_feature.into_iter().map(warning).collect()
 }
@@ -96,7 +96,7 @@ fn mode_outside_image(sources: &Sources, settings: &Settings) -> Option<String> 
     })
 }
 
-fn listed(mut names: Vec<String>) -> String {
+fn format_list(mut names: Vec<String>) -> String {
     let more = names.len().saturating_sub(LISTED_MAX);
     names.truncate(LISTED_MAX);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -105,7 +105,7 @@ fn listed(mut names: Vec<String>) -> String {
 
 /// The keys in environment variables with options for a Java process, without their values.
 fn java_option_keys(sources: &Sources) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut names = Vec::new();
     for (variable, value) in &sources.environment {
         let is_java = variable.contains("JAVA") || variable.contains("JVM");
         for word in value.split_whitespace().map(|word| word.trim_start_matches(['"', '\''])) {
@@ -115,11 +115,11 @@ fn java_option_keys(sources: &Sources) -> Vec<String> {
             let name = option.split('=').next().unwrap_or_default();
             if word.starts_with("-Dnacos.") || (is_java && keys::lookup(name) != KeyLookup::Unknown)
             {
-                found.push(format!("{} in {}", escape_invisible(name), escape_invisible(variable)));
+                names.push(format!("{} in {}", escape_invisible(name), escape_invisible(variable)));
             }
         }
     }
-    found
+    names
 }
 
 fn non_utf8_warning(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
@@ -129,7 +129,7 @@ fn non_utf8_warning(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
         "{}: not UTF-8, decoded as ISO-8859-1 as in Java; if the file uses another encoding, \
          such as GBK, convert it to UTF-8: line {}",
         path.display(),
-        listed(lines)
+        format_list(lines)
     ))
 }
 

@@ -35,7 +35,8 @@ pub fn standalone(mode: &str) -> &str {
 /// if the name of the database is set.
 pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, String)> {
     let get = |name: &str| {
-        let found = environment.iter().find(|(known, value)| known == name && !value.is_empty());
+        let found =
+            environment.iter().find(|(variable, value)| variable == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     };
     // Images before 1.2 use the longer prefix.

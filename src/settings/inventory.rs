@@ -65,7 +65,6 @@ pub struct Ignored {
     pub reason: Reason,
 }
 
-/// Why a setting or file has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
     Unknown,
@@ -111,7 +110,7 @@ impl Inventory {
         let effective = active.filter_map(|key| effective(layers, key)).collect();
         let ignored = layers.assignments().into_iter().filter_map(|assignment| {
             let reason = reason(layers, assignment)?;
-            let Assignment { name, given, .. } = assignment;
+            let Assignment { name, value: given, .. } = assignment;
             Some(Ignored { name: given.printable(name), origin: given.origin.clone(), reason })
         });
         Self { effective, ignored: ignored.collect() }
@@ -128,12 +127,12 @@ impl Inventory {
 }
 
 fn effective(layers: &Layers, key: &Key) -> Option<Effective> {
-    let given = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
-    let (value, origin) = match given {
+    let configured = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
+    let (value, origin) = match configured {
         Some((value, origin)) if key.is_sensitive(&value) || layers.is_joined(&origin) => {
             (NOT_SHOWN.to_owned(), origin)
         }
-        Some(given) => given,
+        Some(configured) => configured,
         None if key.default.is_empty() => return None,
         None => (key.default.to_owned(), Origin::Default),
     };
@@ -146,8 +145,8 @@ fn is_published(key: &Key, value: &str) -> bool {
 
 /// `None` if the assignment has an effect.
 fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
-    let value = layers.resolve(&assignment.given.raw).unwrap_or_default();
-    let key = match assignment.known {
+    let value = layers.resolve(&assignment.value.raw).unwrap_or_default();
+    let key = match assignment.lookup {
         KeyLookup::Used { key, .. } => key,
         KeyLookup::Unknown => return Some(Reason::Unknown),
         KeyLookup::Unsupported(name, _) if layers.unsupported().contains(&name) => {
@@ -155,11 +154,11 @@ fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
         }
         KeyLookup::Unsupported(..) | KeyLookup::Tolerated(_) => return Some(Reason::NotApplicable),
     };
-    if let Some(winner) = layers.overriding(key, &assignment.given) {
+    if let Some(winner) = layers.overriding(key, &assignment.value) {
         let differs = !value.is_empty() && layers.resolve(&winner.raw).is_ok_and(|it| it != value);
         let conflicts = differs
             && matches!(
-                (&winner.origin, &assignment.given.origin),
+                (&winner.origin, &assignment.value.origin),
                 (Origin::File { .. }, Origin::File { .. })
                     | (Origin::Environment { .. }, Origin::Environment { .. })
             );

@@ -4,14 +4,14 @@
 //! `nacre.*` keys are our own. `--help` is generated from this table, so it lists only keys that
 //! work.
 
-mod near;
 mod newer;
 pub mod reference;
-mod shape;
+mod suggest;
+mod value_type;
 
-pub use near::nearest;
 pub use newer::NEWER;
-pub use shape::{ValueType, flag};
+pub use suggest::nearest;
+pub use value_type::{ValueType, flag};
 
 use crate::settings::text::is_invisible;
 use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
@@ -23,7 +23,7 @@ pub struct Key {
     /// Older names, and those used by the published container images. Within one source the key's
     /// own name wins.
     pub aliases: &'static [&'static str],
-    pub shape: ValueType,
+    pub value_type: ValueType,
     /// The default as it would be written in a file; empty means "not set".
     pub default: &'static str,
     pub help: &'static str,
@@ -76,7 +76,7 @@ macro_rules! keys {
             pub const $id: Key = Key {
                 name: $name,
                 aliases: &$others,
-                shape: $shape,
+                value_type: $shape,
                 default: $default,
                 help: $help,
             };
@@ -642,16 +642,17 @@ keys! {
         "URL of that MCP registry.";
 }
 
-/// The result of looking up a key name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyLookup {
     /// It has an effect. `rank` is 0 for the key's own name; a lower rank wins.
-    Used { key: &'static Key, rank: isize },
+    Used {
+        key: &'static Key,
+        rank: isize,
+    },
     /// A key of Nacos that has no effect here, with the type of its value if that is checked.
     Tolerated(Option<ValueType>),
     /// It enables an unsupported feature, if its value is `true` or any text.
     Unsupported(&'static str, ValueType),
-    /// An unknown name.
     Unknown,
 }
 
@@ -664,28 +665,30 @@ pub fn lookup(name: &str) -> KeyLookup {
         return KeyLookup::Used { key: &LDAP_TEMPLATE, rank: 0 };
     }
     let normalized = relaxed(name);
-    let is = |known: &&str| relaxed(known) == normalized;
-    if let Some(at) = NEWER.iter().position(|(known, _)| is(known)) {
+    let is_match = |candidate: &&str| relaxed(candidate) == normalized;
+    if let Some(at) = NEWER.iter().position(|(candidate, _)| is_match(candidate)) {
         let key = NEWER[at].1;
         let remaining = NEWER[at..].iter().filter(|(_, other)| other.name == key.name).count();
         return KeyLookup::Used { key, rank: -(remaining as isize) };
     }
     for key in USED {
         let mut names = std::iter::once(&key.name).chain(key.aliases);
-        if let Some(rank) = names.position(is) {
+        if let Some(rank) = names.position(is_match) {
             return KeyLookup::Used { key, rank: rank as isize };
         }
     }
-    if let Some((known, shape)) = UNSUPPORTED.iter().find(|(known, _)| is(known)) {
-        return KeyLookup::Unsupported(known, *shape);
+    if let Some((candidate, value_type)) =
+        UNSUPPORTED.iter().find(|(candidate, _)| is_match(candidate))
+    {
+        return KeyLookup::Unsupported(candidate, *value_type);
     }
-    if let Some((_, shape)) = TOLERATED.iter().find(|(known, _)| is(known)) {
-        return KeyLookup::Tolerated(Some(*shape));
+    if let Some((_, value_type)) = TOLERATED.iter().find(|(candidate, _)| is_match(candidate)) {
+        return KeyLookup::Tolerated(Some(*value_type));
     }
     let lower = name.to_ascii_lowercase();
     // A misspelt key that has an effect must not be accepted because of its prefix.
-    if IGNORED_PREFIXES.iter().any(|family| lower.starts_with(family))
-        && near::misspelling_of(name).is_none()
+    if IGNORED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
+        && suggest::misspelling_of(name).is_none()
     {
         return KeyLookup::Tolerated(None);
     }
@@ -694,8 +697,8 @@ pub fn lookup(name: &str) -> KeyLookup {
 
 /// The name of a key without effect, or its prefix if it belongs to a library such as Tomcat.
 pub fn summarized(name: &str) -> String {
-    let mut libraries = IGNORED_PREFIXES.iter().filter(|family| !family.starts_with("nacos."));
-    let prefix = libraries.find(|family| name.starts_with(**family));
+    let mut libraries = IGNORED_PREFIXES.iter().filter(|library| !library.starts_with("nacos."));
+    let prefix = libraries.find(|library| name.starts_with(**library));
     prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}*"))
 }
 
@@ -706,7 +709,7 @@ pub fn is_auth_key(name: &str) -> bool {
     // Earlier releases start with any key of this plugin.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
     let is_below = !is_oidc && relaxed(name).starts_with(&relaxed(ROOT));
-    is_below || near::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))
+    is_below || suggest::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
 /// Whether an unknown environment variable was meant for this server. Clients and container images
@@ -716,10 +719,11 @@ pub fn is_misspelt_variable(name: &str) -> bool {
     let is_plugin = name.starts_with("NACOS_PLUGIN_") && !name.contains("_DB_POOL_");
     is_plugin
         || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
-        || name.starts_with("NACOS_") && (is_auth_key(name) || near::misspelling_of(name).is_some())
+        || name.starts_with("NACOS_")
+            && (is_auth_key(name) || suggest::misspelling_of(name).is_some())
 }
 
-/// The part of a name that is compared: without separators and invisible characters, in lower case.
+/// Normalizes a name for comparison: lower case, without separators and invisible characters.
 fn relaxed(name: &str) -> String {
     name.chars()
         .filter(|character| !matches!(character, '.' | '-' | '_' | '[' | ']'))

@@ -3,7 +3,7 @@
 use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
 use nacre_kubernetes::{
-    Access, BY_SETTINGS, ExportSettings, ImportRules, ImportSettings, NamespaceMap,
+    ApiAccess, BY_SETTINGS, ExportSettings, ImportRules, ImportSettings, NamespaceMap,
 };
 use nacre_shards::key::DEFAULT_GROUP;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
@@ -55,10 +55,11 @@ fn export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
     let namespaces = explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.named().clone();
     let (owner, origin) = reader.text(&keys::KUBERNETES_OWNER);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-    let has_ends = !owner.starts_with('-') && !owner.ends_with('-');
-    if !(1..=LABEL_BYTES_MAX).contains(&owner.len()) || !owner.bytes().all(fits) || !has_ends {
-        let why = keys::KUBERNETES_OWNER.shape.invalid();
-        reader.reject(&keys::KUBERNETES_OWNER, &owner, origin, why);
+    let has_valid_ends = !owner.starts_with('-') && !owner.ends_with('-');
+    if !(1..=LABEL_BYTES_MAX).contains(&owner.len()) || !owner.bytes().all(fits) || !has_valid_ends
+    {
+        let reason = keys::KUBERNETES_OWNER.value_type.invalid();
+        reader.reject(&keys::KUBERNETES_OWNER, &owner, origin, reason);
     }
     Some(ExportSettings { namespaces, owner })
 }
@@ -66,7 +67,7 @@ fn export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
 /// An explicit namespace list without wildcards; `None` if unset.
 fn explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<NamespaceMap> {
     reader.configured(key).filter(|(value, _)| !value.is_empty())?;
-    let only = |all: NamespaceMap| match all.has_others() {
+    let only = |all: NamespaceMap| match all.has_wildcard() {
         true => Err("* is not supported here: list each namespace".to_owned()),
         false => Ok(all),
     };
@@ -80,18 +81,18 @@ fn namespaces<T>(
 ) -> Option<T> {
     let (text, origin) = reader.text(key);
     let read = NamespaceMap::parse(&text).map_err(|error| error.to_string()).and_then(then);
-    let refused = |why| {
-        let why = format!("{why}; allowed: {}", key.shape.allowed());
-        reader.reject(key, &text, origin, why);
+    let reject = |reason| {
+        let reason = format!("{reason}; allowed: {}", key.value_type.allowed());
+        reader.reject(key, &text, origin, reason);
     };
-    read.map_err(refused).ok()
+    read.map_err(reject).ok()
 }
 
-/// `switch` is the key that needs it.
-fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<Access> {
+/// `switch` is the key that enables the sync; errors are reported against it.
+fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<ApiAccess> {
     let file = reader.configured(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {
-        let access = Access::from_kubeconfig(Path::new(&path));
+        let access = ApiAccess::from_kubeconfig(Path::new(&path));
         return access
             .map_err(|error| {
                 reader.reject(&keys::KUBERNETES_FILE, &path, origin, error.to_string())
@@ -99,9 +100,9 @@ fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<Ac
             .ok();
     }
     let (value, origin) = reader.text(switch);
-    let refused = |error| {
-        let why = format!("{error}; outside a pod, set {}", keys::KUBERNETES_FILE.name);
-        reader.reject(switch, &value, origin, why);
+    let reject = |error| {
+        let reason = format!("{error}; outside a pod, set {}", keys::KUBERNETES_FILE.name);
+        reader.reject(switch, &value, origin, reason);
     };
-    Access::from_pod(&sources.environment).map_err(refused).ok()
+    ApiAccess::from_pod(&sources.environment).map_err(reject).ok()
 }

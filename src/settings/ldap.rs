@@ -37,9 +37,9 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     let listed = list::words(&urls);
     let servers: Option<Vec<_>> = listed.map(Server::parse).collect();
     servers.filter(|servers| servers.is_empty() == urls.is_empty()).unwrap_or_else(|| {
-        let why = "invalid URL; allowed: URLs such as ldap://localhost:389 or \
+        let reason = "invalid URL; allowed: URLs such as ldap://localhost:389 or \
                    ldaps://localhost:636, separated by spaces or commas";
-        reader.reject(key, &urls, origin, why.to_owned());
+        reader.reject(key, &urls, origin, reason.to_owned());
         Vec::new()
     })
 }
@@ -48,8 +48,8 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
 fn attribute(reader: &mut Reader<'_>) -> String {
     let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {
-        let why = "invalid value; allowed: an attribute name, such as uid or sAMAccountName";
-        reader.reject(&keys::LDAP_ATTRIBUTE, &name, origin, why.to_owned());
+        let reason = "invalid value; allowed: an attribute name, such as uid or sAMAccountName";
+        reader.reject(&keys::LDAP_ATTRIBUTE, &name, origin, reason.to_owned());
     }
     name
 }
@@ -58,7 +58,7 @@ fn attribute(reader: &mut Reader<'_>) -> String {
 /// only if no search is configured.
 fn template(reader: &mut Reader<'_>) -> Option<String> {
     let account = reader.configured(&keys::LDAP_READER);
-    // An environment variable cannot tell `userdn` from `userDn`.
+    // An environment variable cannot distinguish `userdn` from `userDn`.
     if let Some((dn, _)) = account.as_ref().filter(|(dn, _)| dn.contains(NAME)) {
         return Some(dn.clone());
     }

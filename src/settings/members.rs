@@ -7,7 +7,6 @@ use std::net::Ipv6Addr;
 /// The port of a member whose address has none.
 const DEFAULT_PORT: u16 = 8_848;
 
-/// An entry of a member list is not an address.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid member '{0}'; allowed: HOST or HOST:PORT, separated by commas, spaces or line breaks"
@@ -65,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_is_no_address_is_an_error() {
+    fn invalid_address_is_an_error() {
         for list in ["a:1|b:1", "a:88x", "a:0", "http://a:1", "a:1\\nb:1", "- a:1", "[a:1,b:1]"] {
             assert!(parse(list).is_err(), "{list}");
         }

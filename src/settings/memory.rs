@@ -33,7 +33,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> MemorySettings {
 fn parsed<T: Default>(reader: &mut Reader<'_>, key: &Key, parse: impl Fn(&str) -> Option<T>) -> T {
     let (value, origin) = reader.text(key);
     parse(value.trim()).unwrap_or_else(|| {
-        reader.reject(key, &value, origin, key.shape.invalid());
+        reader.reject(key, &value, origin, key.value_type.invalid());
         T::default()
     })
 }
@@ -91,7 +91,10 @@ mod tests {
     #[test]
     fn quotas_have_a_default_and_exceptions() {
         let parsed = quota("*=1k, dev = 10 ,prod=unlimited,", size).unwrap();
-        assert_eq!(["dev", "prod", "x"].map(|of| parsed.limit(of)), [Some(10), None, Some(1_024)]);
+        assert_eq!(
+            ["dev", "prod", "x"].map(|namespace| parsed.limit(namespace)),
+            [Some(10), None, Some(1_024)]
+        );
         assert_eq!(quota("5", size).unwrap().limit("x"), Some(5));
         assert!(quota("dev*=5", size).is_none());
         assert_eq!(quota("dev=5", size).unwrap().limit("x"), None);

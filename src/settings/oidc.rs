@@ -30,16 +30,17 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
     let client_id = reader.text(&keys::OIDC_CLIENT).0;
     if client_id.is_empty() {
         let origin = reader.text(&keys::OIDC_CLIENT).1;
-        let why =
+        let reason =
             "missing value: OIDC requires the client ID registered at the provider".to_owned();
-        reader.reject(&keys::OIDC_CLIENT, "", origin, why);
+        reader.reject(&keys::OIDC_CLIENT, "", origin, reason);
     }
     let redirect_uri = match reader.text(&keys::OIDC_REDIRECT).0.as_str() {
         "" => String::new(),
         _ => address(reader, &keys::OIDC_REDIRECT, |uri| uri.ends_with(CALLBACK))?,
     };
     let audience = reader.text(&keys::OIDC_AUDIENCE).0;
-    let audiences = if audience.is_empty() { vec![client_id.clone()] } else { listed(&audience) };
+    let audiences =
+        if audience.is_empty() { vec![client_id.clone()] } else { split_list(&audience) };
     let trust = match issuer.starts_with("https:") {
         true => Some(trust(reader, &keys::OIDC_AUTHORITIES)?),
         false => None,
@@ -62,8 +63,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
     })
 }
 
-/// The parts of a list with commas.
-fn listed(text: &str) -> Vec<String> {
+fn split_list(text: &str) -> Vec<String> {
     list::entries(text).map(str::to_owned).collect()
 }
 
@@ -78,22 +78,22 @@ fn address(
     if is_http && !text.contains(['?', '#', '@']) && is_good(&text) {
         return Some(text);
     }
-    reader.reject(key, &text, origin, key.shape.invalid());
+    reader.reject(key, &text, origin, key.value_type.invalid());
     None
 }
 
 fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     let (text, origin) = reader.text(&keys::OIDC_ALGORITHMS);
-    let known = |name: &String| {
-        let found = ALGORITHMS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-        found.map(|(_, algorithm)| *algorithm)
+    let lookup = |name: &String| {
+        let parsed = ALGORITHMS.iter().find(|(lookup, _)| lookup.eq_ignore_ascii_case(name));
+        parsed.map(|(_, algorithm)| *algorithm)
     };
-    let found: Option<Vec<Algorithm>> = listed(&text).iter().map(known).collect();
-    match found.filter(|found| !found.is_empty()) {
-        Some(found) => found,
+    let parsed: Option<Vec<Algorithm>> = split_list(&text).iter().map(lookup).collect();
+    match parsed.filter(|parsed| !parsed.is_empty()) {
+        Some(parsed) => parsed,
         None => {
-            let why = keys::OIDC_ALGORITHMS.shape.invalid();
-            reader.reject(&keys::OIDC_ALGORITHMS, &text, origin, why);
+            let reason = keys::OIDC_ALGORITHMS.value_type.invalid();
+            reader.reject(&keys::OIDC_ALGORITHMS, &text, origin, reason);
             Vec::new()
         }
     }
@@ -101,9 +101,9 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
 
 /// Warnings about insecure or incomplete OIDC settings.
 pub(super) fn warnings(settings: &Settings) -> Vec<String> {
-    let Some(rules) = &settings.auth.oidc else { return Vec::new() };
+    let Some(oidc) = &settings.auth.oidc else { return Vec::new() };
     let mut warnings = Vec::new();
-    if let Ok(issuer) = Endpoint::parse(&rules.issuer)
+    if let Ok(issuer) = Endpoint::parse(&oidc.issuer)
         && issuer.scheme == "http"
         && !issuer.is_loopback()
     {
@@ -113,7 +113,7 @@ pub(super) fn warnings(settings: &Settings) -> Vec<String> {
             "{key} does not use HTTPS: an attacker on the network path to {host} can forge logins"
         ));
     }
-    if rules.redirect_uri.is_empty() {
+    if oidc.redirect_uri.is_empty() {
         let key = keys::OIDC_REDIRECT.name;
         warnings.push(format!("{key} is not set: console login through OIDC is disabled"));
     }

@@ -19,7 +19,7 @@ const OPEN: &str = "${";
 /// Resolves all placeholders of `text`. `find` returns the raw value of a name.
 ///
 /// # Errors
-/// A sentence for the operator.
+/// A placeholder is unset, circular or too large; the message is for the operator.
 pub fn resolve(text: &str, find: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     expand(text, find, 0)
 }

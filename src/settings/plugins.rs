@@ -41,15 +41,16 @@ fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
         return None;
     }
     let (value, origin) = reader.text(&keys::WHITELIST_TYPES);
-    let meant = |name: &str| {
+    let normalize = |name: &str| {
         let name = name.trim_start_matches('.').to_ascii_lowercase();
-        let ending = EXTENSIONS.iter().find(|(ending, _)| *ending == name);
-        ending.map_or(name, |(_, of_type)| (*of_type).to_owned())
+        let extension = EXTENSIONS.iter().find(|(extension, _)| *extension == name);
+        extension.map_or(name, |(_, config_type)| (*config_type).to_owned())
     };
-    let types: Vec<_> = list::words(&value).map(meant).filter(|name| !name.is_empty()).collect();
+    let types: Vec<_> =
+        list::words(&value).map(normalize).filter(|name| !name.is_empty()).collect();
     if let Some(unknown) = types.iter().find(|name| !TYPES.contains(&name.as_str())) {
-        let why = format!("invalid config type '{unknown}'; allowed: {}", TYPES.join(", "));
-        reader.reject(&keys::WHITELIST_TYPES, &value, origin, why);
+        let reason = format!("invalid config type '{unknown}'; allowed: {}", TYPES.join(", "));
+        reader.reject(&keys::WHITELIST_TYPES, &value, origin, reason);
     }
     Some(types)
 }
@@ -63,16 +64,16 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     let trust = || super::auth::trust(reader, &keys::WEBHOOK_AUTHORITIES);
     let address = match Address::parse(url.trim(), trust) {
         Ok(address) => address,
-        Err(why) => {
-            reader.reject(&keys::WEBHOOK_URL, NOT_SHOWN, origin, why.to_string());
+        Err(reason) => {
+            reader.reject(&keys::WEBHOOK_URL, NOT_SHOWN, origin, reason.to_string());
             return None;
         }
     };
     let (secret, origin) = reader.text(&keys::WEBHOOK_SECRET);
     let signed = Secret::parse(&secret);
     if !secret.is_empty() && signed.is_none() {
-        let why = keys::WEBHOOK_SECRET.shape.invalid();
-        reader.reject(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, why);
+        let reason = keys::WEBHOOK_SECRET.value_type.invalid();
+        reader.reject(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, reason);
     }
     let is_nacos = reader.text(&keys::WEBHOOK_FORMAT).0.eq_ignore_ascii_case("nacos");
     Some(Webhook {
@@ -83,7 +84,7 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     })
 }
 
-/// The directory with the rules, if they are on.
+/// The directory of the rate limit rules; `None` if they are disabled.
 fn rules(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
     if !reader.text(&keys::CONTROL).0.eq_ignore_ascii_case(BUILT_IN) {
         return None;

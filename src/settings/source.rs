@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 /// Where a value was set, as shown in error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// It was not set.
     Default,
     File {
         path: PathBuf,
@@ -104,8 +103,8 @@ impl RawValue {
 pub struct Assignment {
     /// The name as written.
     pub name: String,
-    pub known: KeyLookup,
-    pub given: RawValue,
+    pub lookup: KeyLookup,
+    pub value: RawValue,
 }
 
 const FILE: u8 = 1;
@@ -115,7 +114,7 @@ const FLAG: u8 = 3;
 /// All values of all sources, before they are checked.
 #[derive(Debug, Default)]
 pub struct Layers {
-    given: HashMap<&'static str, RawValue>,
+    values: HashMap<&'static str, RawValue>,
     assignments: Vec<Assignment>,
     /// Keys whose value a feature has read.
     active: RefCell<HashSet<&'static str>>,
@@ -135,10 +134,6 @@ pub struct Layers {
 }
 
 impl Layers {
-    /// Adds the entries of a properties file.
-    ///
-    /// # Errors
-    /// The file is not a text, or not in the properties format.
     pub fn add_file(&mut self, path: &Path, bytes: &[u8]) -> Result<(), String> {
         let text = text::decode(bytes)?;
         let lines = properties::parse(&text.text).map_err(|bad| bad.to_string())?;
@@ -149,15 +144,15 @@ impl Layers {
                 let name = physical.get(number - 1).and_then(|text| text.split_once(['=', ':']));
                 name.is_some_and(|(name, _)| keys::lookup(name.trim()) != KeyLookup::Unknown)
             };
-            for number in (line.number + 1..=line.last).filter(is_entry) {
+            for number in (line.first_line + 1..=line.last_line).filter(is_entry) {
                 self.continued.push(number);
-                self.joined.push(line.number);
+                self.joined.push(line.first_line);
             }
             if !matches!(keys::lookup(&line.key), KeyLookup::Tolerated(_)) {
-                let own = |number: &&usize| (line.number..=line.last).contains(*number);
+                let own = |number: &&usize| (line.first_line..=line.last_line).contains(*number);
                 self.latin1_lines.extend(text.latin1_lines.iter().filter(own));
             }
-            let origin = Origin::File { path: path.to_owned(), line: line.number };
+            let origin = Origin::File { path: path.to_owned(), line: line.first_line };
             self.add(FILE, &line.key, line.value, origin);
         }
         Ok(())
@@ -184,9 +179,9 @@ impl Layers {
             if is_dotted || keys::lookup(name) != KeyLookup::Unknown || is_misspelt(name) {
                 self.add(ENVIRONMENT, name, value.clone(), origin);
             } else if !mapped.contains(name) && image::is_for_nacos(name, value, has_url) {
-                let given = RawValue { raw: value.clone(), origin, weight: (ENVIRONMENT, 0) };
-                let known = KeyLookup::Tolerated(None);
-                self.assignments.push(Assignment { name: name.clone(), known, given });
+                let raw_value = RawValue { raw: value.clone(), origin, weight: (ENVIRONMENT, 0) };
+                let lookup = KeyLookup::Tolerated(None);
+                self.assignments.push(Assignment { name: name.clone(), lookup, value: raw_value });
             }
             self.names.insert(name.clone(), (ENVIRONMENT, value.clone()));
         }
@@ -204,38 +199,38 @@ impl Layers {
     }
 
     fn add(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
-        let mut given = RawValue { raw: raw.clone(), origin, weight: (source, 0) };
-        let known = keys::lookup(name);
-        match known {
+        let mut value_set = RawValue { raw: raw.clone(), origin, weight: (source, 0) };
+        let lookup = keys::lookup(name);
+        match lookup {
             KeyLookup::Unknown => {
-                self.unknown.insert(name.to_owned(), given.clone());
+                self.unknown.insert(name.to_owned(), value_set.clone());
             }
             // A value with a placeholder is not checked, because nothing uses it yet.
-            KeyLookup::Tolerated(Some(shape)) => {
+            KeyLookup::Tolerated(Some(value_type)) => {
                 let value = raw.trim();
-                if !value.is_empty() && !value.contains("${") && !shape.fits(value) {
-                    let value = if self.is_joined(&given.origin) { NOT_SHOWN } else { value };
+                if !value.is_empty() && !value.contains("${") && !value_type.fits(value) {
+                    let value = if self.is_joined(&value_set.origin) { NOT_SHOWN } else { value };
                     self.invalid_unused.insert(format!("{name}={}", escape_invisible(value)));
                 }
             }
             KeyLookup::Tolerated(None) => {}
-            KeyLookup::Unsupported(name, shape) => {
-                self.unsupported.insert(name, (shape, given.clone()));
+            KeyLookup::Unsupported(name, value_type) => {
+                self.unsupported.insert(name, (value_type, value_set.clone()));
             }
             KeyLookup::Used { key, rank } => {
                 // Images declare variables with empty values, such as `MEMBER_LIST`. These must not
                 // hide another variable for the same key.
                 let is_unset = source == ENVIRONMENT && ["", "\"\""].contains(&raw.trim());
-                given.weight = (source, if is_unset { isize::MIN } else { -rank });
-                match self.given.get(key.name) {
-                    Some(older) if older.weight > given.weight => {}
+                value_set.weight = (source, if is_unset { isize::MIN } else { -rank });
+                match self.values.get(key.name) {
+                    Some(older) if older.weight > value_set.weight => {}
                     _ => {
-                        self.given.insert(key.name, given.clone());
+                        self.values.insert(key.name, value_set.clone());
                     }
                 }
             }
         }
-        self.assignments.push(Assignment { name: name.to_owned(), known, given });
+        self.assignments.push(Assignment { name: name.to_owned(), lookup, value: value_set });
         let newer = self.names.get(name).is_none_or(|(older, _)| *older <= source);
         if newer {
             self.names.insert(name.to_owned(), (source, raw));
@@ -244,17 +239,17 @@ impl Layers {
 
     /// The names that placeholders in the values of known keys refer to.
     fn referenced(&self) -> HashSet<String> {
-        let asked = RefCell::new(HashSet::new());
+        let referenced = RefCell::new(HashSet::new());
         let find = |name: &str| {
             let (name, value) = self.find(name)?;
-            asked.borrow_mut().insert(name.to_owned());
+            referenced.borrow_mut().insert(name.to_owned());
             Some(value.to_owned())
         };
-        for given in self.given.values() {
+        for given in self.values.values() {
             // An error is reported when the value is read.
             _ = placeholder::resolve(&given.raw, &find);
         }
-        asked.into_inner()
+        referenced.into_inner()
     }
 
     /// All assignments, except those that have an effect through a placeholder.
@@ -263,9 +258,9 @@ impl Layers {
         self.assignments.iter().filter(|it| !referenced.contains(&it.name)).collect()
     }
 
-    /// The value that takes precedence over `given`, if there is one.
-    pub fn overriding(&self, key: &Key, given: &RawValue) -> Option<&RawValue> {
-        self.given.get(key.name).filter(|winner| *winner != given)
+    /// The value that takes precedence over `value`, if there is one.
+    pub fn overriding(&self, key: &Key, value: &RawValue) -> Option<&RawValue> {
+        self.values.get(key.name).filter(|winner| *winner != value)
     }
 
     /// Whether a feature has read the key with [`Layers::value`].
@@ -280,31 +275,31 @@ impl Layers {
 
     /// Unknown names, except those that a placeholder of a used value refers to.
     pub fn unknown(&self) -> Vec<(&str, &RawValue)> {
-        let asked = self.referenced();
-        let unknown = self.unknown.iter().filter(|(name, _)| !asked.contains(*name));
-        unknown.map(|(name, given)| (name.as_str(), given)).collect()
+        let referenced = self.referenced();
+        let unknown = self.unknown.iter().filter(|(name, _)| !referenced.contains(*name));
+        unknown.map(|(name, value)| (name.as_str(), value)).collect()
     }
 
     /// Keys whose value contains an invisible character, which is rarely intended.
     pub fn keys_with_invisible_chars(&self) -> BTreeSet<&'static str> {
         let is_odd = |character: char| character != ' ' && is_invisible(character);
         let has_odd =
-            |given: &RawValue| self.resolve(&given.raw).is_ok_and(|text| text.contains(is_odd));
-        let odd = self.given.iter().filter(|(_, given)| has_odd(given));
+            |value: &RawValue| self.resolve(&value.raw).is_ok_and(|text| text.contains(is_odd));
+        let odd = self.values.iter().filter(|(_, value)| has_odd(value));
         odd.map(|(name, _)| *name).collect()
     }
 
     /// Keys that enable an unsupported feature.
     pub fn unsupported(&self) -> Vec<&'static str> {
-        let is_asked_for = |(shape, given): &(ValueType, RawValue)| {
-            let value = self.resolve(&given.raw).unwrap_or_default();
-            match shape {
+        let is_enabled = |(value_type, raw_value): &(ValueType, RawValue)| {
+            let value = self.resolve(&raw_value.raw).unwrap_or_default();
+            match value_type {
                 ValueType::Flag => keys::flag(&value) == Some(true),
                 _ => !value.is_empty(),
             }
         };
-        let asked_for = self.unsupported.iter().filter(|(_, of)| is_asked_for(of));
-        asked_for.map(|(name, _)| *name).collect()
+        let enabled = self.unsupported.iter().filter(|(_, entry)| is_enabled(entry));
+        enabled.map(|(name, _)| *name).collect()
     }
 
     /// The value of a key, with placeholders resolved and without surrounding blanks. `None` if it
@@ -318,22 +313,19 @@ impl Layers {
     }
 
     /// As [`Layers::value`], without marking the key as active.
-    ///
-    /// # Errors
-    /// A placeholder cannot be resolved.
     pub fn peek(&self, key: &Key) -> Result<Option<(String, Origin)>, SettingError> {
-        let Some(given) = self.given.get(key.name) else { return Ok(None) };
-        let value = self.resolve(&given.raw).map_err(|why| SettingError {
+        let Some(raw_value) = self.values.get(key.name) else { return Ok(None) };
+        let value = self.resolve(&raw_value.raw).map_err(|reason| SettingError {
             key: key.name.to_owned(),
-            value: if key.is_sensitive(&given.raw) {
+            value: if key.is_sensitive(&raw_value.raw) {
                 NOT_SHOWN.to_owned()
             } else {
-                given.raw.clone()
+                raw_value.raw.clone()
             },
-            origin: given.origin.clone(),
-            reason: why,
+            origin: raw_value.origin.clone(),
+            reason,
         })?;
-        Ok((!value.is_empty()).then(|| (value, given.origin.clone())))
+        Ok((!value.is_empty()).then(|| (value, raw_value.origin.clone())))
     }
 
     pub(super) fn resolve(&self, raw: &str) -> Result<String, String> {
@@ -534,16 +526,16 @@ mod tests {
     #[test]
     fn errors_name_key_and_origin_but_no_secret() {
         let layers = layers("a=1\nserver.port=${NOWHERE}", &[], &[]);
-        let refusal = layers.value(&PORT).unwrap_err().to_string();
+        let error = layers.value(&PORT).unwrap_err().to_string();
         assert_eq!(
-            refusal,
+            error,
             "nacos.server.main.port = \"${NOWHERE}\" (a.properties line 2): \
              ${NOWHERE} is not set and has no default"
         );
         let layers = self::layers("nacos.core.auth.ldap.password=a${b", &[], &[]);
         assert!(layers.value(&LDAP_PASSWORD).is_ok(), "no placeholder");
         let layers = self::layers("nacos.core.auth.ldap.password=a${b}c", &[], &[]);
-        let refusal = layers.value(&LDAP_PASSWORD).unwrap_err().to_string();
-        assert!(refusal.contains(NOT_SHOWN) && !refusal.contains("}c"), "{refusal}");
+        let error = layers.value(&LDAP_PASSWORD).unwrap_err().to_string();
+        assert!(error.contains(NOT_SHOWN) && !error.contains("}c"), "{error}");
     }
 }

@@ -19,9 +19,9 @@ fn read(file: &str) -> Result<Settings, Vec<SettingError>> {
 
 /// The text of the only error.
 fn only_error(file: &str) -> String {
-    let refusals = read(file).expect_err(file);
-    assert_eq!(refusals.len(), 1, "{file}: {refusals:?}");
-    refusals[0].to_string()
+    let errors = read(file).expect_err(file);
+    assert_eq!(errors.len(), 1, "{file}: {errors:?}");
+    errors[0].to_string()
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn validates_ports_and_context_paths() {
 #[test]
 fn parses_listen_addresses() {
     let open = "nacos.core.auth.enabled=false\n";
-    for (given, expected) in [
+    for (input, expected) in [
         ("127.0.0.1", vec!["127.0.0.1"]),
         ("::1", vec!["::1"]),
         ("[::1]", vec!["::1"]),
@@ -107,11 +107,11 @@ fn parses_listen_addresses() {
         ("0.0.0.0", vec!["0.0.0.0"]),
         ("::", vec!["::"]),
     ] {
-        let settings = read(&format!("{open}server.address={given}")).unwrap();
+        let settings = read(&format!("{open}server.address={input}")).unwrap();
         let ips: Vec<_> = settings.http.iter().map(|at| at.ip().to_string()).collect();
-        assert_eq!(ips, expected, "{given}");
+        assert_eq!(ips, expected, "{input}");
         let grpc: Vec<_> = settings.grpc.iter().map(|at| at.ip().to_string()).collect();
-        assert_eq!(grpc, expected, "{given}");
+        assert_eq!(grpc, expected, "{input}");
     }
     let settings = read("nacos.remote.grpc.listen.ip=127.0.0.2").unwrap();
     assert_eq!(settings.http[0].to_string(), "127.0.0.1:8848");
@@ -157,17 +157,17 @@ fn reads_auth_switches_and_signing_key() {
     );
     let ldap = "nacos.core.auth.system.type=ldap\nnacos.core.auth.ldap.password=hidden\n";
     let set = "nacos.core.auth.ldap.userDn=cn=a,dc=x\nnacos.core.auth.ldap.userdn=cn={0},dc=x";
-    let place = read(&format!("{ldap}{set}")).unwrap().auth.directory.expect("a directory");
-    assert_eq!(place.servers[0].to_string(), "ldap://localhost:389");
-    assert_eq!((&*place.bind_dn, &*place.bind_password.0), ("cn=a,dc=x", "hidden"));
-    assert_eq!((&*place.attribute, &place.template), ("uid", &None));
+    let directory = read(&format!("{ldap}{set}")).unwrap().auth.directory.expect("a directory");
+    assert_eq!(directory.servers[0].to_string(), "ldap://localhost:389");
+    assert_eq!((&*directory.bind_dn, &*directory.bind_password.0), ("cn=a,dc=x", "hidden"));
+    assert_eq!((&*directory.attribute, &directory.template), ("uid", &None));
     assert!(read("").unwrap().auth.directory.is_none());
-    assert!(place.trust.is_none(), "over plain TCP nobody vouches");
+    assert!(directory.trust.is_none(), "over plain TCP nobody vouches");
     let text = only_error(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
     assert!(text.contains("ldaps://localhost:636") && !text.contains("hidden"), "{text}");
-    let sealed = format!("{ldap}nacos.core.auth.ldap.url=ldaps://x\nnacre.auth.ldap.ca-file=");
+    let with_tls = format!("{ldap}nacos.core.auth.ldap.url=ldaps://x\nnacre.auth.ldap.ca-file=");
     for no_authority in ["/nowhere/ca.pem", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")] {
-        let text = only_error(&format!("{sealed}{no_authority}"));
+        let text = only_error(&format!("{with_tls}{no_authority}"));
         assert!(text.contains("nacre.auth.ldap.ca-file"), "{text}");
         assert!(text.contains("a PEM file with CA certificates"), "{text}");
     }
@@ -206,12 +206,12 @@ fn a_published_key_is_replaced_by_the_generated_one() {
 #[test]
 fn validates_oidc_settings() {
     const OIDC: &str = "nacos.core.auth.system.type=oidc\nnacos.core.auth.plugin.oidc.";
-    let of = |lines: &str| format!("{OIDC}issuer-uri=http://[::1]:1/main/\n{lines}");
-    let good = of("nacos.core.auth.plugin.oidc.client-id=me");
+    let with_issuer = |lines: &str| format!("{OIDC}issuer-uri=http://[::1]:1/main/\n{lines}");
+    let good = with_issuer("nacos.core.auth.plugin.oidc.client-id=me");
     let settings = read(&good).unwrap();
-    let rules = settings.auth.oidc.expect("a provider");
-    assert_eq!((&*rules.issuer, &*rules.audiences), ("http://[::1]:1/main", &["me".into()][..]));
-    assert_eq!((rules.algorithms.len(), rules.skew_s, rules.local_users), (2, 60, false));
+    let oidc = settings.auth.oidc.expect("a provider");
+    assert_eq!((&*oidc.issuer, &*oidc.audiences), ("http://[::1]:1/main", &["me".into()][..]));
+    assert_eq!((oidc.algorithms.len(), oidc.skew_s, oidc.local_users), (2, 60, false));
     assert!(settings.warnings[0].contains("redirect-uri is not set"), "{:?}", settings.warnings);
     let newer = "nacos.plugin.auth.type=oidc\nnacos.plugin.auth.oidc.issuer-uri=http://id.example\n\
                  nacos.plugin.auth.oidc.client-id=me\nnacos.plugin.auth.oidc.client-secret=hidden";
@@ -219,7 +219,7 @@ fn validates_oidc_settings() {
     assert!(settings.warnings[0].contains("does not use HTTPS"), "{:?}", settings.warnings);
     assert!(!format!("{settings:?}").contains("hidden"));
     for (lines, part) in [
-        (of(""), "client-id"),
+        (with_issuer(""), "client-id"),
         (format!("{OIDC}client-id=me"), "issuer-uri"),
         (format!("{OIDC}client-id=me\nnacos.core.auth.plugin.oidc.issuer-uri=id"), "issuer-uri"),
         (format!("{good}\nnacre.auth.oidc.redirect-uri=http://x/nacos/"), "oidc/callback"),
@@ -290,17 +290,19 @@ fn reads_external_database_settings() {
     let file = "spring.sql.init.platform=mysql\ndb.num=2\ndb.user.0=nacos\n\
                 db.password.0=top-secret\ndb.url.0=jdbc:mysql://a:3307/nacos?useSSL=false\n\
                 db.url.1=jdbc:mysql://b/nacos\ndb.user.1=other\n";
-    let of = read(file).unwrap().database.expect("a database");
-    let seen: Vec<_> = of.targets.iter().map(|at| (&*at.host, at.port, &*at.user)).collect();
+    let config = read(file).unwrap().database.expect("a database");
+    let seen: Vec<_> = config.targets.iter().map(|at| (&*at.host, at.port, &*at.user)).collect();
     assert_eq!(seen, [("a", 3307, "nacos"), ("b", 3306, "other")]);
-    assert_eq!(of.targets[1].password.0, "top-secret");
-    assert!(of.both_names && !format!("{of:?}").contains("top-secret"));
-    assert!(!of.prunes_history, "other servers may keep history longer");
+    assert_eq!(config.targets[1].password.0, "top-secret");
+    assert!(config.both_names && !format!("{config:?}").contains("top-secret"));
+    assert!(!config.prunes_history, "other servers may keep history longer");
     let more = format!("{file}db.url.2=jdbc:mysql://c/n?useCursorFetch=true\n");
     assert!(read(&more).unwrap().warnings.concat().contains("db.url.2 is ignored"));
     let three = read(&format!("{more}db.num=3\nnacos.config.retention.days=30")).unwrap();
     assert!(three.warnings.concat().contains("useCursorFetch"), "{:?}", three.warnings);
-    assert!(three.database.is_some_and(|of| of.targets.len() == 3 && of.prunes_history));
+    assert!(
+        three.database.is_some_and(|config| config.targets.len() == 3 && config.prunes_history)
+    );
     let unused = read("db.url.0=jdbc:mysql://a/n").unwrap();
     assert!(unused.database.is_none() && unused.warnings.concat().contains("db.url.0 is ignored"));
     let text = only_error("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
@@ -315,9 +317,9 @@ fn reads_member_list_files() {
         Settings::read(&sources)
     };
     let two = "# members\n10.0.0.1:8848 # first\n10.0.0.2:8848?raft_port=7848\n";
-    let refusals = with(two, "").unwrap_err();
-    assert_eq!(refusals[0].key, "cluster.conf");
-    assert_eq!(refusals[0].value, "10.0.0.1:8848,10.0.0.2:8848");
+    let errors = with(two, "").unwrap_err();
+    assert_eq!(errors[0].key, "cluster.conf");
+    assert_eq!(errors[0].value, "10.0.0.1:8848,10.0.0.2:8848");
     assert!(with(two, "nacos.standalone=true").is_ok());
     assert!(with("# none\n\n", "").is_ok());
     assert!(with("10.0.0.1:8848\n", "").is_ok());
@@ -353,8 +355,8 @@ fn misspelt_auth_key_fails_startup() {
     assert!(text.contains("secret.key") && !text.contains("hidden"), "{text}");
     let mut sources = sources("", &[("nacos.core.auth.enable", "true")]);
     sources.environment = vec![("NACOS_AUTH_ENABLED".to_owned(), "true".to_owned())];
-    let refusals = Settings::read(&sources).unwrap_err();
-    let origins: Vec<_> = refusals.iter().map(|refusal| refusal.origin.to_string()).collect();
+    let errors = Settings::read(&sources).unwrap_err();
+    let origins: Vec<_> = errors.iter().map(|error| error.origin.to_string()).collect();
     let expected = [
         "environment variable NACOS_AUTH_ENABLED",
         "-D nacos.core.auth.enable on the command line",
@@ -391,11 +393,11 @@ fn reads_files_in_other_encodings() {
     let settings = read(gbk.to_vec()).unwrap();
     let warning = &settings.warnings[0];
     assert!(warning.contains("GBK") && warning.ends_with("line 2"), "{warning}");
-    let refusals = read(b"server.port=1\n\0\0".to_vec()).unwrap_err();
+    let errors = read(b"server.port=1\n\0\0".to_vec()).unwrap_err();
     assert!(
-        refusals[0].to_string().contains("line 2: the file contains a NUL byte"),
+        errors[0].to_string().contains("line 2: the file contains a NUL byte"),
         "{}",
-        refusals[0]
+        errors[0]
     );
 }
 
@@ -415,8 +417,8 @@ fn ineffective_settings_produce_warnings() {
     let warnings = Settings::read(&sources).unwrap().warnings;
     assert!(warnings[0].contains("JVM options") && warnings[0].ends_with("in JAVA_OPT"));
     sources.file = Some(("conf/application.yml".into(), b"server:\n  port: 1".to_vec()));
-    let refusals = Settings::read(&sources).unwrap_err();
-    assert!(refusals[0].to_string().contains("YAML is not supported"), "{}", refusals[0]);
+    let errors = Settings::read(&sources).unwrap_err();
+    assert!(errors[0].to_string().contains("YAML is not supported"), "{}", errors[0]);
 }
 
 #[test]
@@ -431,11 +433,11 @@ fn cpu_quota_limits_default_shards() {
 
 #[test]
 fn parses_cpu_lists() {
-    for (given, expected) in
+    for (input, expected) in
         [("0", vec![0]), ("1,0", vec![0, 1]), ("0-2", vec![0, 1, 2]), ("3, 0-1", vec![0, 1, 3])]
     {
-        let cores = read(&format!("nacre.cores={given}")).unwrap().cores;
-        assert_eq!((cores.len(), cores.cpus), (expected.len(), expected), "{given}");
+        let cores = read(&format!("nacre.cores={input}")).unwrap().cores;
+        assert_eq!((cores.len(), cores.cpus), (expected.len(), expected), "{input}");
     }
     for bad in ["x", "0,,1", "1-0", "0,0", "0-1,1", "-", "0-65535", "70000"] {
         assert!(
@@ -466,8 +468,8 @@ fn validates_log_settings() {
 #[test]
 fn all_errors_are_reported_together() {
     let file = "server.port=x\nnacre.cores=y\nnacos.core.auth.system.type=saml";
-    let refusals = read(file).unwrap_err();
-    let keys: Vec<_> = refusals.iter().map(|refusal| refusal.key.as_str()).collect();
+    let errors = read(file).unwrap_err();
+    let keys: Vec<_> = errors.iter().map(|error| error.key.as_str()).collect();
     assert_eq!(keys, ["nacos.server.main.port", "nacre.cores", "nacos.core.auth.system.type"]);
 }
 
@@ -477,7 +479,7 @@ fn malformed_properties_file_is_rejected() {
 }
 
 #[test]
-fn flags_win() {
+fn flags_override_the_file() {
     let sources = sources(
         "server.port=1000\nserver.address=0.0.0.0",
         &[("server.port", "2000"), ("server.address", "127.0.0.1")],
@@ -487,7 +489,7 @@ fn flags_win() {
 }
 
 #[test]
-fn the_data_directory_is_known_before_the_file() {
+fn data_directory_ignores_the_properties_file() {
     let mut sources = sources("nacre.data=/from/file", &[]);
     assert_eq!(Settings::data_directory(&sources), Ok(PathBuf::from("./data")));
     sources.environment = vec![("NACRE_DATA".to_owned(), "/from/environment".to_owned())];
@@ -516,7 +518,7 @@ fn reads_http_api_settings() {
 }
 
 #[test]
-fn targets_of_health_checks_are_networks() {
+fn parses_health_check_targets_as_networks() {
     let settings = read("nacre.health.allow-targets=127.0.0.0/8, ::1").unwrap();
     let targets = ["127.0.0.0/8", "::1"].map(|text| Network::parse(text).unwrap());
     assert_eq!(settings.naming.probe_targets, targets);
@@ -526,7 +528,7 @@ fn targets_of_health_checks_are_networks() {
 
 #[test]
 #[cfg(feature = "xds")]
-fn xds_has_a_port_of_its_own_if_both_switches_are_on() {
+fn xds_port_requires_both_switches() {
     let on = "nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true\n";
     let settings = read(on).unwrap();
     assert_eq!(settings.grpc_ports().last().map(|at| at.port()), Some(18_848));
@@ -597,8 +599,8 @@ fn reads_nacos_plugin_settings() {
     assert!(only_error(&odd).contains("invalid config type 'ini'"));
     let on = format!("{CONTROL}.manager.type=nacos");
     assert_eq!(plugins(&on).rules, Some("./data".into()));
-    let there = format!("{on}\n{CONTROL}.rule.local.basedir=/opt/nacos");
-    assert_eq!(plugins(&there).rules, Some("/opt/nacos/data".into()));
+    let with_basedir = format!("{on}\n{CONTROL}.rule.local.basedir=/opt/nacos");
+    assert_eq!(plugins(&with_basedir).rules, Some("/opt/nacos/data".into()));
     let other = read(&format!("{CONTROL}.manager.type=ours")).unwrap();
     assert_eq!((other.plugins.rules, other.warnings.len()), (None, 1));
     assert!(other.warnings[0].contains("rate limiting is disabled"), "{:?}", other.warnings);
@@ -628,7 +630,7 @@ fn a_function_mode_disables_the_integrations_of_the_other_module() {
 
 #[test]
 #[cfg(feature = "dns")]
-fn dns_with_the_keys_of_nacos_listens_on_loopback_unless_an_address_is_set() {
+fn nacos_dns_keys_default_to_loopback() {
     let file = "server.address=0.0.0.0\nnacos.naming.dns.enabled=true";
     let settings = read(file).unwrap();
     assert_eq!(settings.dns_addresses(), [SocketAddr::from(([127, 0, 0, 1], 5353))]);

@@ -9,7 +9,6 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The decoded text of a file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Text {
     pub text: String,
@@ -30,26 +29,26 @@ enum ByteOrder {
     Big,
 }
 
-const NO_TEXT: &str = "the file contains a NUL byte: it is corrupt or binary; save it as UTF-8";
-const BROKEN_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
-const BROKEN_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
+const CONTAINS_NUL: &str =
+    "the file contains a NUL byte: it is corrupt or binary; save it as UTF-8";
+const INVALID_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
+const INVALID_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
 
-/// Decodes the bytes of a file.
-///
 /// # Errors
-/// Why they are not a text, with the line number if it is known.
+/// The bytes are not valid text; the message has the line number if it is known.
 pub fn decode(bytes: &[u8]) -> Result<Text, String> {
-    let (coding, order, mark) = detect_encoding(bytes);
+    let (encoding, order, mark) = detect_encoding(bytes);
     let bytes = &bytes[mark..];
-    let text = match coding {
+    let text = match encoding {
         Encoding::Utf8 => lines(bytes),
-        Encoding::Utf16 => from_unicode(utf16(bytes, order).ok_or(BROKEN_UTF16)?),
-        Encoding::Utf32 => from_unicode(utf32(bytes, order).ok_or(BROKEN_UTF32)?),
+        Encoding::Utf16 => from_unicode(utf16(bytes, order).ok_or(INVALID_UTF16)?),
+        Encoding::Utf32 => from_unicode(utf32(bytes, order).ok_or(INVALID_UTF32)?),
     };
     match text.text.find('\0') {
-        Some(at) => {
-            Err(format!("line {}: {NO_TEXT}", count_line_ends(&text.text.as_bytes()[..at]) + 1))
-        }
+        Some(at) => Err(format!(
+            "line {}: {CONTAINS_NUL}",
+            count_line_ends(&text.text.as_bytes()[..at]) + 1
+        )),
         None => Ok(text),
     }
 }
@@ -139,15 +138,15 @@ pub fn is_invisible(character: char) -> bool {
 
 /// Escapes invisible characters, for messages.
 pub fn escape_invisible(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         if character != ' ' && (is_invisible(character) || character.is_control()) {
-            shown.extend(character.escape_default());
+            escaped.extend(character.escape_default());
         } else {
-            shown.push(character);
+            escaped.push(character);
         }
     }
-    shown
+    escaped
 }
 
 /// Reads a settings file, a key or a certificate.
@@ -223,8 +222,8 @@ mod tests {
             (b"a\0\0\0=\0", "invalid UTF-32"),
             (b"\0\0", "line 1: the file contains a NUL byte"),
         ] {
-            let why = decode(bytes).unwrap_err();
-            assert!(why.contains(part), "{bytes:x?}: {why}");
+            let reason = decode(bytes).unwrap_err();
+            assert!(reason.contains(part), "{bytes:x?}: {reason}");
         }
     }
 

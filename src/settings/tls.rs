@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
     pub grpc: Option<Certificates>,
-    /// Of the HTTP port and the console's.
+    /// For the HTTP and console ports.
     pub http: Option<Certificates>,
 }
 
@@ -29,10 +29,10 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     }
     let files = [&keys::TLS_CHAIN, &keys::TLS_KEY].map(|key| path(reader, key));
     let [Some(chain), Some(key)] = files else {
-        let why = "TLS needs a certificate and its private key: set \
+        let reason = "TLS needs a certificate and its private key: set \
                    nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
                    DIRECTORY` creates test certificates";
-        reject(reader, &keys::TLS, why);
+        reject(reader, &keys::TLS, reason);
         return None;
     };
     let trusted = path(reader, &keys::TLS_TRUST).map(TrustSource::File);
@@ -57,8 +57,8 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
 }
 
 fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
-    let wanted = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
-    if wanted == Some(false) {
+    let enabled = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
+    if enabled == Some(false) {
         return None;
     }
     let own = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| path(reader, key));
@@ -75,17 +75,17 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
             let name = reader.text(&keys::HTTPS_NAME).0;
             (IdentitySource::Store { path, password, name }, &keys::HTTPS_STORE)
         }
-        ([None, None], None) if wanted.is_none() => return None,
+        ([None, None], None) if enabled.is_none() => return None,
         ([chain, _], _) => {
-            let why = "HTTPS needs a certificate and its private key: set server.ssl.certificate \
+            let reason = "HTTPS needs a certificate and its private key: set server.ssl.certificate \
                        and server.ssl.certificate-private-key, or server.ssl.key-store for a \
                        PKCS #12 file; `nacre tls DIRECTORY` creates test certificates";
-            let asks = match (wanted, chain) {
+            let blamed_key = match (enabled, chain) {
                 (Some(true), _) => &keys::HTTPS,
                 (_, Some(_)) => &keys::HTTPS_CHAIN,
                 _ => &keys::HTTPS_KEY,
             };
-            reject(reader, asks, why);
+            reject(reader, blamed_key, reason);
             return None;
         }
     };
@@ -127,15 +127,15 @@ fn validate(
         && certificates.trusted.is_none()
     {
         let trust = if certificates.alpn == "h2" { &keys::TLS_TRUST } else { &keys::HTTPS_TRUST };
-        let why = format!("mTLS needs a CA for client certificates: set {}", trust.name);
-        reject(reader, clients, &why);
+        let reason = format!("mTLS needs a CA for client certificates: set {}", trust.name);
+        reject(reader, clients, &reason);
         return None;
     }
-    let tried = certificates.read().and_then(|files| certificates.config(&files));
-    if let Err(why) = &tried {
-        reject(reader, key, why);
+    let loaded = certificates.read().and_then(|files| certificates.config(&files));
+    if let Err(reason) = &loaded {
+        reject(reader, key, reason);
     }
-    tried.is_ok().then_some(certificates)
+    loaded.is_ok().then_some(certificates)
 }
 
 fn reject(reader: &mut Reader<'_>, key: &Key, reason: &str) {
@@ -147,18 +147,18 @@ fn redacted(reader: &mut Reader<'_>, key: &Key) -> Redacted {
     Redacted(reader.text(key).0)
 }
 
-/// A file as Spring names them; `None` if there is no name.
+/// A file path in Spring's notation; `None` if it is empty.
 fn path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
     let (value, origin) = reader.configured(key)?;
     if value.contains("-----BEGIN") {
-        let why = "inline PEM is not supported; save it to a file and set the path".to_owned();
-        reader.reject(key, NOT_SHOWN, origin, why);
+        let reason = "inline PEM is not supported; save it to a file and set the path".to_owned();
+        reader.reject(key, NOT_SHOWN, origin, reason);
         return None;
     }
     if value.starts_with("classpath:") {
-        let why =
+        let reason =
             "classpath: resources are not supported; extract the file and set its path".to_owned();
-        reader.reject(key, &value, origin, why);
+        reader.reject(key, &value, origin, reason);
         return None;
     }
     let path = value.strip_prefix("file:").unwrap_or(&value);

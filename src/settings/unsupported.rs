@@ -1,7 +1,7 @@
 //! Rejects settings of unsupported features, where ignoring them could make data seem lost or leave
 //! the server unprotected.
 
-use super::{Reader, bad_file};
+use super::{Reader, file_error};
 use crate::settings::keys::{self, Key};
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
 use std::path::Path;
@@ -16,18 +16,18 @@ pub(super) fn reject_unsupported(reader: &mut Reader<'_>) {
 /// misread.
 pub(super) fn reject_yaml(path: &Path) -> Result<(), Vec<SettingError>> {
     let is_yaml =
-        |ending: &str| ["yml", "yaml"].iter().any(|yaml| ending.eq_ignore_ascii_case(yaml));
-    if !path.extension().and_then(|ending| ending.to_str()).is_some_and(is_yaml) {
+        |extension: &str| ["yml", "yaml"].iter().any(|yaml| extension.eq_ignore_ascii_case(yaml));
+    if !path.extension().and_then(|extension| extension.to_str()).is_some_and(is_yaml) {
         return Ok(());
     }
-    let why = "YAML is not supported; convert it to properties, such as server.port=8848";
-    Err(vec![bad_file(path, why)])
+    let reason = "YAML is not supported; convert it to properties, such as server.port=8848";
+    Err(vec![file_error(path, reason)])
 }
 
 /// Rejects unknown authentication keys, so that a typo cannot disable authentication.
 pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
     let layers = reader.layers;
-    for (name, given) in layers.unknown() {
+    for (name, raw_value) in layers.unknown() {
         if !keys::is_auth_key(name) {
             continue;
         }
@@ -35,11 +35,11 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
             Some(near) => format!("the nearest is {near}"),
             None => "see nacre --help for valid keys".to_owned(),
         };
-        let is_plain = keys::flag(given.raw.trim()).is_some();
+        let is_plain = keys::flag(raw_value.raw.trim()).is_some();
         reader.push(SettingError {
-            key: given.printable(name),
-            value: if is_plain { given.raw.clone() } else { NOT_SHOWN.to_owned() },
-            origin: given.origin.clone(),
+            key: raw_value.printable(name),
+            value: if is_plain { raw_value.raw.clone() } else { NOT_SHOWN.to_owned() },
+            origin: raw_value.origin.clone(),
             reason: format!("unknown authentication key; {near}"),
         });
     }
@@ -62,40 +62,42 @@ fn missing_features(reader: &mut Reader<'_>) {
     ];
     for (feature, _, switches) in features.into_iter().filter(|(_, is_built, _)| !is_built) {
         for key in switches {
-            let given = reader.configured(key).filter(|(value, _)| !value.is_empty());
-            if let Some((value, origin)) = given.filter(|(it, _)| keys::flag(it) != Some(false)) {
-                let why = format!("this build lacks the Cargo feature '{feature}'");
-                reader.reject(key, &value, origin, why);
+            let configured = reader.configured(key).filter(|(value, _)| !value.is_empty());
+            if let Some((value, origin)) =
+                configured.filter(|(it, _)| keys::flag(it) != Some(false))
+            {
+                let reason = format!("this build lacks the Cargo feature '{feature}'");
+                reader.reject(key, &value, origin, reason);
             }
         }
     }
 }
 
 fn modules(reader: &mut Reader<'_>) {
-    let given = reader.configured(&keys::DEPLOYMENT);
-    if given.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
-        let why = "a console-only deployment is not supported; allowed: merged, which serves the \
+    let configured = reader.configured(&keys::DEPLOYMENT);
+    if configured.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
+        let reason = "a console-only deployment is not supported; allowed: merged, which serves the \
                    console on every node";
-        reject_if_set(reader, &keys::DEPLOYMENT, given, why);
+        reject_if_set(reader, &keys::DEPLOYMENT, configured, reason);
     }
 }
 
 fn profile_sections(reader: &mut Reader<'_>) {
-    let given = reader.configured(&keys::PROFILE);
-    if matches!(given, Some((_, Origin::File { .. }))) {
-        let why = "profile-specific sections are not supported, all lines of the file would \
+    let configured = reader.configured(&keys::PROFILE);
+    if matches!(configured, Some((_, Origin::File { .. }))) {
+        let reason = "profile-specific sections are not supported, all lines of the file would \
                    apply; allowed: a file without such sections";
-        reject_if_set(reader, &keys::PROFILE, given, why);
+        reject_if_set(reader, &keys::PROFILE, configured, reason);
     }
 }
 
 fn reject_if_set(
     reader: &mut Reader<'_>,
     key: &Key,
-    given: Option<(String, Origin)>,
+    configured: Option<(String, Origin)>,
     reason: &str,
 ) {
-    if let Some((value, origin)) = given {
+    if let Some((value, origin)) = configured {
         reader.reject(key, &value, origin, reason.to_owned());
     }
 }

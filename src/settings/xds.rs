@@ -25,8 +25,8 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         !label.is_empty() && label.bytes().all(fits)
     };
     if !domain.split('.').all(is_label) {
-        let why = keys::XDS_DOMAIN.shape.invalid();
-        reader.reject(&keys::XDS_DOMAIN, &domain, origin, why);
+        let reason = keys::XDS_DOMAIN.value_type.invalid();
+        reader.reject(&keys::XDS_DOMAIN, &domain, origin, reason);
     }
     let is_on = settings.serves(Module::Naming)
         && reader.flag(&keys::XDS_MODULE)
@@ -35,8 +35,8 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     let port = reader.integer(&keys::XDS_PORT) as u16;
     let mut others = settings.http.iter().chain(&settings.grpc);
     if is_on && others.any(|at| at.port() == port) {
-        let why = "conflicts with another port of this node; allowed: any other port".to_owned();
-        reader.reject(&keys::XDS_PORT, &text, origin, why);
+        let reason = "conflicts with another port of this node; allowed: any other port".to_owned();
+        reader.reject(&keys::XDS_PORT, &text, origin, reason);
     }
     if !is_on {
         reader.layers.deactivate(&[&keys::XDS_MODULE, &keys::XDS_SERVER, &keys::XDS_PORT]);
@@ -64,7 +64,7 @@ fn paired_list<T>(
     let reason = match parsed {
         Ok(list) if list.is_empty() || !is_alone => return list,
         Ok(_) => format!("requires {}; allowed: both keys, or neither", required.name),
-        Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed()),
+        Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.value_type.allowed()),
     };
     reader.reject(key, &value, origin, reason);
     Vec::new()

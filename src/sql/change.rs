@@ -14,33 +14,32 @@ use super::statements as sql;
 pub use accounts::read as read_accounts;
 use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::capacity::Capacity;
-use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};
+use nacre_shards::durable::command::{CapacityDraft, CapacityLimits, Command, Scope};
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::durable::stored::{Evaluation, QuotaUsage, ScratchState, StoredRow};
 
 /// The result of a committed transaction.
 pub struct TransactionResult {
-    pub answer: CommandReply,
+    pub reply: CommandReply,
     /// The changed rows of the small tables.
     pub rows: Vec<StoredRow>,
     /// The command's configs as they are now, even if the command was rejected.
     pub entries: Vec<Entry>,
-    /// Numbers of the rows of history that were written.
+    /// IDs of the history rows that were written.
     pub history: Vec<u64>,
 }
 
 impl TransactionResult {
-    fn new(answer: CommandReply, rows: Vec<StoredRow>) -> Self {
-        Self { answer, rows, entries: Vec::new(), history: Vec::new() }
+    fn new(reply: CommandReply, rows: Vec<StoredRow>) -> Self {
+        Self { reply, rows, entries: Vec::new(), history: Vec::new() }
     }
 }
 
-/// Why a transaction has no result.
 #[derive(Debug, PartialEq, Eq)]
 pub enum WriteError {
     /// Nothing was written.
     NotWritten(SqlError),
-    /// The connection was lost while the transaction ended.
+    /// The connection was lost during the commit.
     Unknown(String),
 }
 
@@ -51,9 +50,6 @@ impl From<SqlError> for WriteError {
 }
 
 /// Executes a command in one transaction, and retries on a conflict with another one.
-///
-/// # Errors
-/// See [`WriteError`].
 pub fn run(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
@@ -71,13 +67,15 @@ fn transaction<T>(
     loop {
         session.begin()?;
         match body(session) {
-            Ok(done) => {
-                let ended = session.commit();
-                return ended
-                    .map(|()| done)
+            Ok(result) => {
+                let committed = session.commit();
+                return committed
+                    .map(|()| result)
                     .map_err(|failure| WriteError::Unknown(failure.to_string()));
             }
-            Err(SqlError::ConnectionLost(why)) => return Err(SqlError::ConnectionLost(why).into()),
+            Err(SqlError::ConnectionLost(reason)) => {
+                return Err(SqlError::ConnectionLost(reason).into());
+            }
             Err(failure) => {
                 session.roll_back()?;
                 if !matches!(failure, SqlError::Conflict(_)) || tries >= TRIES_MAX {
@@ -115,15 +113,11 @@ fn decide(
     scratch: &mut ScratchState,
     command: &Command<'_>,
     rows: Vec<StoredRow>,
-    counted: QuotaUsage,
+    usage: QuotaUsage,
 ) -> Result<Evaluation, SqlError> {
-    scratch.evaluate(command, rows, counted).map_err(|error| SqlError::Rejected(error.to_string()))
+    scratch.evaluate(command, rows, usage).map_err(|error| SqlError::Rejected(error.to_string()))
 }
 
-/// All namespaces.
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, SqlError> {
     let read = |mut row: Row| StoredRow::Namespace {
         id: row.text().into(),
@@ -145,10 +139,11 @@ fn change_namespace(
 ) -> Result<TransactionResult, SqlError> {
     session.read(sql::NAMESPACE_LOCKED, &[id.into()])?;
     let existing = namespaces(session)?;
-    let is_it = |row: &StoredRow| matches!(row, StoredRow::Namespace { id: of, .. } if **of == *id);
-    let existed = existing.iter().any(is_it);
-    let verdict = decide(scratch, command, existing, QuotaUsage::default())?;
-    for row in &verdict.rows {
+    let is_target =
+        |row: &StoredRow| matches!(row, StoredRow::Namespace { id: other, .. } if **other == *id);
+    let existed = existing.iter().any(is_target);
+    let evaluation = decide(scratch, command, existing, QuotaUsage::default())?;
+    for row in &evaluation.rows {
         let StoredRow::Namespace { id, namespace } = row else { continue };
         let Some(Namespace { name, description, created_ms, modified_ms }) = namespace else {
             session.write_if_unchanged(sql::DROP_NAMESPACE, &[(&**id).into()])?;
@@ -162,13 +157,10 @@ fn change_namespace(
             session.write(sql::ADD_NAMESPACE, &[id, name, description, created, modified])?;
         }
     }
-    Ok(TransactionResult::new(verdict.reply, verdict.rows))
+    Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
 /// All quotas of namespaces and groups.
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<StoredRow>, SqlError> {
     let mut all = Vec::new();
     let tables =
@@ -177,7 +169,7 @@ pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<Sto
         for mut row in session.read(statement, &[])? {
             let id = row.text();
             let mut size = || u32::try_from(row.number()).unwrap_or(u32::MAX);
-            let sizes = Sizes {
+            let sizes = CapacityLimits {
                 quota: size(),
                 content_bytes: size(),
                 aggregate_count: size(),
@@ -203,32 +195,29 @@ fn set_capacity(
 ) -> Result<TransactionResult, SqlError> {
     // Nacos keeps the quota of the default namespace under the name that it was given.
     let existing = capacities(session, Tenants { both: false })?;
-    let is_it = |row: &StoredRow| {
+    let is_target = |row: &StoredRow| {
         matches!(row, StoredRow::Capacity { scope, id, .. }
             if (*scope, &**id) == (draft.scope, draft.id))
     };
-    let existing: Vec<_> = existing.into_iter().filter(is_it).collect();
+    let existing: Vec<_> = existing.into_iter().filter(is_target).collect();
     let statements: [Statement; 2] = match draft.scope {
         Scope::Namespace => [sql::ADD_TENANT_CAPACITY, sql::SET_TENANT_CAPACITY],
         Scope::Group => [sql::ADD_GROUP_CAPACITY, sql::SET_GROUP_CAPACITY],
     };
     let statement = statements[usize::from(!existing.is_empty())];
-    let verdict = decide(scratch, command, existing, QuotaUsage::default())?;
-    let Sizes { quota, content_bytes, aggregate_count, aggregate_bytes } = draft.sizes;
+    let evaluation = decide(scratch, command, existing, QuotaUsage::default())?;
+    let CapacityLimits { quota, content_bytes, aggregate_count, aggregate_bytes } = draft.sizes;
     let sizes = [quota, content_bytes, aggregate_count, aggregate_bytes];
     let mut values: Vec<_> = sizes.map(|size| u64::from(size).into()).into();
     values.push(draft.id.into());
-    if !verdict.rows.is_empty() {
+    if !evaluation.rows.is_empty() {
         session.write_if_unchanged(statement, &values)?;
     }
-    Ok(TransactionResult::new(verdict.reply, verdict.rows))
+    Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
-/// Drops the oldest rows of history that are older than this, up to a bound. Returns whether there
+/// Deletes a bounded number of the oldest history rows before `before_ms`. Returns whether there
 /// may be more.
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn sweep(session: &mut dyn Session, before_ms: u64) -> Result<bool, SqlError> {
     let rows = session.read(sql::OLDEST_HISTORY, &[SWEPT_ROWS.into()])?;
     let read = |mut row: Row| (row.number(), row.number());

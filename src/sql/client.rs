@@ -5,7 +5,7 @@ use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
 use super::queue::Job;
 use super::thread::{DatabaseChannels, Health, Problems, Report};
 use bytes::Bytes;
-use nacre_runtime::executor::Sleepers;
+use nacre_runtime::executor::WakerSet;
 use nacre_runtime::executor::{self, Pollable};
 use nacre_shards::auth::identities::Identities;
 use nacre_shards::config::table::Tables;
@@ -23,10 +23,8 @@ use std::task::Poll;
 use std::time::Duration;
 use std::{fmt, io};
 
-/// Called with the result of a command.
 type ChangeCallback = Box<dyn FnOnce(Result<CommandReply, CommitError>)>;
 
-/// Called with the reply to a query.
 type QueryCallback = Box<dyn FnOnce(StateReply)>;
 
 enum PendingJob {
@@ -34,7 +32,6 @@ enum PendingJob {
     Query(QueryCallback),
 }
 
-/// Numbers for the metrics.
 #[derive(Debug, Default)]
 pub struct Counters {
     pub commands: Cell<u64>,
@@ -69,7 +66,7 @@ impl fmt::Display for Status {
 pub struct Database {
     channels: DatabaseChannels,
     woken: Pollable<OwnedFd>,
-    /// What readers see, except for what the log holds.
+    /// The state served to readers, except for the parts in the Raft log.
     state: RefCell<ReplicatedState>,
     /// Called with the changed configs, before the writer gets its reply.
     on_changes: Box<dyn Fn(Arc<[ConfigChange]>)>,
@@ -81,7 +78,7 @@ pub struct Database {
     is_stopping: Cell<bool>,
     health: RefCell<Health>,
     problems: RefCell<Problems>,
-    sleepers: RefCell<Sleepers>,
+    waiters: RefCell<WakerSet>,
     pub counters: Counters,
 }
 
@@ -101,9 +98,6 @@ pub enum ReadyError {
 
 impl Database {
     /// Starts processing the reports of the database thread.
-    ///
-    /// # Errors
-    /// The limit of open files.
     pub fn new(
         channels: DatabaseChannels,
         tables: Arc<Tables>,
@@ -122,7 +116,7 @@ impl Database {
             is_stopping: Cell::new(false),
             health: RefCell::default(),
             problems: RefCell::default(),
-            sleepers: RefCell::default(),
+            waiters: RefCell::default(),
             counters: Counters::default(),
         });
         executor::spawn(database.clone().listen()).detach();
@@ -132,12 +126,12 @@ impl Database {
     /// Processes reports as long as the node runs.
     async fn listen(self: Rc<Self>) {
         loop {
-            if self.take_reports() > 0 {
+            if self.drain_reports() > 0 {
                 executor::yield_now().await;
                 continue;
             }
             let core_waker = &self.channels.core_waker;
-            if !core_waker.park(|| self.take_reports() == 0, self.woken.readable()).await {
+            if !core_waker.park(|| self.drain_reports() == 0, self.woken.readable()).await {
                 return;
             }
         }
@@ -145,10 +139,10 @@ impl Database {
 
     /// Processes the received reports. Rows are published and notified before their writers get a
     /// reply.
-    fn take_reports(&self) -> usize {
-        let (mut taken, mut answers, mut is_changed) = (0, Vec::new(), false);
+    fn drain_reports(&self) -> usize {
+        let (mut count, mut replies, mut is_changed) = (0, Vec::new(), false);
         while let Ok(report) = self.channels.reports.try_recv() {
-            taken += 1;
+            count += 1;
             match report {
                 Report::Begin => {
                     // The signing key comes from the log, which does not send it again.
@@ -163,40 +157,40 @@ impl Database {
                     is_changed = true;
                 }
                 Report::Loaded => self.is_loaded.set(true),
-                Report::Changed { ticket, outcome } => answers.push((ticket, Ok(outcome))),
-                Report::QueryReply { ticket, reply } => answers.push((ticket, Err(reply))),
+                Report::Changed { ticket, outcome } => replies.push((ticket, Ok(outcome))),
+                Report::QueryReply { ticket, reply } => replies.push((ticket, Err(reply))),
                 Report::Health(health) => self.set_health(health),
                 Report::Problems(problems) => self.set_problems(problems),
             }
         }
         // Readers see nothing before everything was read.
         if is_changed && self.is_loaded.get() {
-            self.settle();
+            self.publish();
         }
-        for (ticket, answer) in answers {
-            self.complete(ticket, answer);
+        for (ticket, reply_result) in replies {
+            self.complete(ticket, reply_result);
         }
-        if taken > 0 {
-            self.sleepers.borrow_mut().wake();
+        if count > 0 {
+            self.waiters.borrow_mut().wake();
         }
-        taken
+        count
     }
 
-    fn settle(&self) {
+    fn publish(&self) {
         let changes = self.state.borrow_mut().publish();
         (self.on_changes)(changes);
     }
 
-    fn complete(&self, ticket: u64, answer: Result<Result<CommandReply, CommitError>, StateReply>) {
-        let waiting = self.pending.borrow_mut().remove(&ticket);
-        match (waiting, answer) {
+    fn complete(&self, ticket: u64, result: Result<Result<CommandReply, CommitError>, StateReply>) {
+        let pending = self.pending.borrow_mut().remove(&ticket);
+        match (pending, result) {
             (Some(PendingJob::Change { bytes, then }), Ok(outcome)) => {
                 self.bytes.set(self.bytes.get() - bytes);
                 match outcome {
                     Err(CommitError::Database | CommitError::DatabaseReadOnly) => {
-                        add(&self.counters.rejected_unavailable);
+                        increment(&self.counters.rejected_unavailable);
                     }
-                    Err(CommitError::Full) => add(&self.counters.rejected_timeout),
+                    Err(CommitError::Full) => increment(&self.counters.rejected_timeout),
                     _ => {}
                 }
                 then(outcome);
@@ -230,7 +224,7 @@ impl Database {
                 "the database is read-only; writes are rejected, reads continue"
             ),
             Health::Unavailable(reason) | Health::Unusable(reason) if !self.is_loaded.get() => {
-                add(&self.counters.lost);
+                increment(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
                     error = %reason,
@@ -238,7 +232,7 @@ impl Database {
                 );
             }
             Health::Unavailable(reason) | Health::Unusable(reason) => {
-                add(&self.counters.lost);
+                increment(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
                     error = %reason,
@@ -282,7 +276,7 @@ impl Database {
             if let Health::Unusable(error) = &*self.health.borrow() {
                 return Poll::Ready(Err(error.clone()));
             }
-            self.sleepers.borrow_mut().add(cx);
+            self.waiters.borrow_mut().add(cx);
             Poll::Pending
         });
         let is_loaded = match executor::with_timeout(timeout, decided).await {
@@ -298,7 +292,7 @@ impl Database {
             }
         };
         if is_loaded {
-            self.settle();
+            self.publish();
         }
         Ok(is_loaded)
     }
@@ -306,7 +300,7 @@ impl Database {
     /// Ends [`Database::ready`]: the node stops.
     pub fn stop(&self) {
         self.is_stopping.set(true);
-        self.sleepers.borrow_mut().wake();
+        self.waiters.borrow_mut().wake();
     }
 
     /// The connection status for operators: whether writes are accepted, and the server or the
@@ -315,7 +309,6 @@ impl Database {
         Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
     }
 
-    /// Whether writes are accepted.
     pub fn accepts_writes(&self) -> bool {
         matches!(*self.health.borrow(), Health::Writable(_))
     }
@@ -327,27 +320,27 @@ impl Database {
         then: impl FnOnce(Result<CommandReply, CommitError>) + 'static,
     ) {
         let bytes = command.len();
-        let refused = match &*self.health.borrow() {
+        let rejection = match &*self.health.borrow() {
             _ if self.bytes.get() + bytes > JOB_BYTES_MAX => Some(CommitError::Full),
             Health::Starting => Some(CommitError::Starting),
             Health::Unavailable(_) | Health::Unusable(_) => Some(CommitError::Database),
             Health::ReadOnly(_) => Some(CommitError::DatabaseReadOnly),
             Health::Writable(_) => None,
         };
-        if let Some(why) = refused {
-            return self.reject(why, then);
+        if let Some(reason) = rejection {
+            return self.reject(reason, then);
         }
-        add(&self.counters.commands);
+        increment(&self.counters.commands);
         let job = |ticket| Job::Change { ticket, command };
-        if let Err(waiting) = self.submit(job, PendingJob::Change { bytes, then: Box::new(then) }) {
-            let PendingJob::Change { then, .. } = waiting else { return };
+        if let Err(pending) = self.submit(job, PendingJob::Change { bytes, then: Box::new(then) }) {
+            let PendingJob::Change { then, .. } = pending else { return };
             return self.reject(CommitError::Full, then);
         }
         self.bytes.set(self.bytes.get() + bytes);
     }
 
     fn reject(&self, reason: CommitError, then: impl FnOnce(Result<CommandReply, CommitError>)) {
-        add(match reason {
+        increment(match reason {
             CommitError::Full => &self.counters.rejected_full,
             _ => &self.counters.rejected_unavailable,
         });
@@ -355,42 +348,42 @@ impl Database {
     }
 
     /// Executes a query, from memory or from the database.
-    pub fn query(&self, question: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
-        if let StateQuery::Namespaces | StateQuery::Capacity { .. } = question
-            && let Lookup::StateReply(reply) = self.state.borrow().lookup(question)
+    pub fn query(&self, query: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
+        if let StateQuery::Namespaces | StateQuery::Capacity { .. } = query
+            && let Lookup::StateReply(reply) = self.state.borrow().lookup(query)
         {
             return then(reply);
         }
-        let job = |ticket| Job::Query { ticket, query: question.clone() };
+        let job = |ticket| Job::Query { ticket, query: query.clone() };
         if let Err(PendingJob::Query(then)) = self.submit(job, PendingJob::Query(Box::new(then))) {
             then(StateReply::Failed("the database request queue is full".to_owned()));
         }
     }
 
     /// Sends a job to the thread; returns the callback if the queue is full.
-    fn submit(&self, job: impl FnOnce(u64) -> Job, waiting: PendingJob) -> Result<(), PendingJob> {
+    fn submit(&self, job: impl FnOnce(u64) -> Job, pending: PendingJob) -> Result<(), PendingJob> {
         if self.pending.borrow().len() >= JOBS_MAX {
-            return Err(waiting);
+            return Err(pending);
         }
         let ticket = self.next.get();
         self.next.set(ticket + 1);
         match self.channels.jobs.try_send(job(ticket)) {
             Ok(()) => {
-                self.pending.borrow_mut().insert(ticket, waiting);
+                self.pending.borrow_mut().insert(ticket, pending);
                 Ok(())
             }
-            Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => Err(waiting),
+            Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => Err(pending),
         }
     }
 
-    /// Takes over the signing key of tokens, which the log holds.
-    pub fn take_signing_key(&self, of_log: &Identities) {
-        self.state.borrow_mut().copy_signing_key(of_log);
-        self.settle();
+    /// Copies the token signing key from the Raft log's state.
+    pub fn copy_signing_key(&self, from_log: &Identities) {
+        self.state.borrow_mut().copy_signing_key(from_log);
+        self.publish();
     }
 }
 
-fn add(counter: &Cell<u64>) {
+fn increment(counter: &Cell<u64>) {
     counter.set(counter.get() + 1);
 }
 

@@ -1,11 +1,10 @@
 //! The active connection, and failover to the writable server.
 
 use super::isolated::{IsolatedSession, isolate};
-use super::older;
+use super::legacy_schema;
 use super::session::{Session, SqlError};
 use super::target::Target;
 
-/// An open connection.
 pub struct Connection {
     pub session: Box<dyn Session>,
     pub is_writable: bool,
@@ -38,15 +37,9 @@ fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
 fn open(target: &Target) -> Result<Connection, SqlError> {
     let (zone_lead_s, mut session) = open_session(target)?;
     let is_writable = session.is_writable()?;
-    let (session, lost) = older::adapt(session)?;
+    let (session, unsupported) = legacy_schema::adapt(session)?;
     let session = Box::new(IsolatedSession::new(session));
-    Ok(Connection {
-        session,
-        is_writable,
-        target: target.to_string(),
-        unsupported: lost,
-        zone_lead_s,
-    })
+    Ok(Connection { session, is_writable, target: target.to_string(), unsupported, zone_lead_s })
 }
 
 /// Connects to the first writable server, or else to the first reachable one.
@@ -67,6 +60,10 @@ pub fn connect(targets: &[Target]) -> Result<Connection, SqlError> {
             }
         }
     }
-    let why = failures.join("; ");
-    readable.ok_or(if is_setup { SqlError::Setup(why) } else { SqlError::ConnectionLost(why) })
+    let reason = failures.join("; ");
+    readable.ok_or(if is_setup {
+        SqlError::Setup(reason)
+    } else {
+        SqlError::ConnectionLost(reason)
+    })
 }

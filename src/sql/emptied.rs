@@ -1,8 +1,8 @@
 //! Decides whether an empty `users`, `roles` or `permissions` table is part of a restore.
 //!
-//! Taking a restore for a deletion revokes every user and removes their instances. Taking a
+//! Mistaking a restore for a deletion revokes every user and removes their instances. Mistaking a
 //! deletion for a restore delays a revocation. So a restore needs evidence: a table was missing or
-//! recreated, or the administrator is gone, whom no API deletes.
+//! recreated, or the administrator, which no API deletes, is gone.
 
 use super::limits::{CHECK_EVERY, RESTORE_GRACE};
 use super::session::{Row, Session, SqlError};
@@ -21,19 +21,19 @@ pub struct Occupancy {
 
 impl Occupancy {
     pub fn new<'a>(rows: impl Iterator<Item = &'a StoredRow>) -> Self {
-        let mut found = Self::default();
+        let mut occupancy = Self::default();
         for row in rows {
             match row {
                 StoredRow::User { user: Some(user), .. } => {
-                    found.users = true;
-                    found.roles |= !user.roles.is_empty();
-                    found.administrator |= user.is_administrator();
+                    occupancy.users = true;
+                    occupancy.roles |= !user.roles.is_empty();
+                    occupancy.administrator |= user.is_administrator();
                 }
-                StoredRow::Role { .. } => found.permissions = true,
+                StoredRow::Role { .. } => occupancy.permissions = true,
                 _ => {}
             }
         }
-        found
+        occupancy
     }
 
     fn has_lost_a_table(self, before: Self) -> bool {
@@ -46,7 +46,7 @@ impl Occupancy {
 /// The grace period of emptied tables.
 #[derive(Debug, Default)]
 pub struct EmptiedTables {
-    /// Of the tables whose rows are served, and when they were read.
+    /// The incarnations of the tables whose rows are served, and when they were read.
     incarnations: Option<(Vec<u64>, Instant)>,
     /// The state of the tables during a suspected restore, and since when they have it.
     suspect: Option<(Occupancy, Instant)>,
@@ -60,9 +60,6 @@ impl EmptiedTables {
 
     /// Reads the incarnations if that is due. Call it before reading the rows, and pass the result
     /// to [`EmptiedTables::keeps_rows`].
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     pub fn probe(
         &self,
         session: &mut dyn Session,
@@ -72,27 +69,24 @@ impl EmptiedTables {
         is_due.then(|| incarnations(session)).transpose()
     }
 
-    /// Whether the `served` rows stay although the tables were `found` otherwise. `may_restore`:
-    /// there is other evidence of a restore.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Whether to keep serving the old rows although the tables now have the occupancy `current`.
+    /// `may_restore`: there is other evidence of a restore.
     pub fn keeps_rows(
         &mut self,
         session: &mut dyn Session,
-        (served, found): (Occupancy, Occupancy),
+        (served, current): (Occupancy, Occupancy),
         probed: Option<Vec<u64>>,
         (now, may_restore): (Instant, bool),
     ) -> Result<bool, SqlError> {
-        let is_suspect = found.has_lost_a_table(served)
+        let is_suspect = current.has_lost_a_table(served)
             && (may_restore
                 || self.awaits_restore()
-                || (served.administrator && !found.roles)
+                || (served.administrator && !current.roles)
                 || self.were_recreated(session)?);
         if is_suspect {
             // A restore empties one table after the other, and each has the whole period.
-            let since = self.suspect.filter(|(state, _)| *state == found).map_or(now, |it| it.1);
-            self.suspect = Some((found, since));
+            let since = self.suspect.filter(|(state, _)| *state == current).map_or(now, |it| it.1);
+            self.suspect = Some((current, since));
             if now - since < RESTORE_GRACE {
                 return Ok(true);
             }
@@ -108,7 +102,8 @@ impl EmptiedTables {
     fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, SqlError> {
         let current = incarnations(session)?;
         let is_unknown = current.is_empty() || current.contains(&0);
-        Ok(is_unknown || self.incarnations.as_ref().is_none_or(|(known, _)| *known != current))
+        Ok(is_unknown
+            || self.incarnations.as_ref().is_none_or(|(previous, _)| *previous != current))
     }
 }
 

@@ -40,7 +40,7 @@ pub struct Slot {
 }
 
 /// The values that select a config.
-pub fn named(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
+pub fn key_values(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
     let name = key.name();
     let [one, other] = tenants.names(name.namespace);
     [name.data_id, name.group, one, other].map(Value::from)
@@ -48,14 +48,11 @@ pub fn named(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
 
 /// The values that select up to [`CONFIGS_PER_BATCH`] configs. Keys are repeated, so that one
 /// prepared statement serves batches of any size.
-pub fn named_batch(tenants: Tenants, keys: &[ConfigKey]) -> Vec<Value> {
-    keys.iter().cycle().take(CONFIGS_PER_BATCH).flat_map(|key| named(tenants, key)).collect()
+pub fn batch_key_values(tenants: Tenants, keys: &[ConfigKey]) -> Vec<Value> {
+    keys.iter().cycle().take(CONFIGS_PER_BATCH).flat_map(|key| key_values(tenants, key)).collect()
 }
 
 /// The last changes of a config and its gray variants, newest first.
-///
-/// # Errors
-/// See [`SqlError`].
 fn last_changes(
     session: &mut dyn Session,
     tenants: Tenants,
@@ -68,20 +65,16 @@ fn last_changes(
         let (is_deletion, is_copy) = (operation.trim_end() == "D", user == COPIER);
         Change { time_ms, tenant, gray, is_deletion, is_copy }
     };
-    Ok(session.read(sql::LAST_CHANGES, &named(tenants, key))?.into_iter().map(read).collect())
+    Ok(session.read(sql::LAST_CHANGES, &key_values(tenants, key))?.into_iter().map(read).collect())
 }
 
 impl Entry {
-    /// An entry without rows.
     pub fn new(key: ConfigKey) -> Self {
         let (formals, grays, invalid_grays, leftovers) = Default::default();
         Self { key, formals, grays, invalid_grays, last_tenant: None, leftovers }
     }
 
-    /// Reads the rows. `lock_directory`: they stay unchanged until the transaction ends.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Reads the rows. With `locked`, they stay locked until the transaction ends.
     pub fn read(
         session: &mut dyn Session,
         tenants: Tenants,
@@ -92,7 +85,7 @@ impl Entry {
             true => (sql::CONFIG_LOCKED, sql::GRAYS_LOCKED),
             false => (sql::CONFIG, sql::GRAYS),
         };
-        let (values, mut entry) = (named(tenants, key), Self::new(key.clone()));
+        let (values, mut entry) = (key_values(tenants, key), Self::new(key.clone()));
         session
             .each(configs, &values, &mut |row| entry.formals.push(rows::config(row, tenants)))?;
         session.each(grays, &values, &mut |row| match rows::gray(row, tenants) {
@@ -116,21 +109,18 @@ impl Entry {
     }
 
     /// Reads up to [`CONFIGS_PER_BATCH`] configs with two statements, without consulting history.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     pub fn read_batch(
         session: &mut dyn Session,
         tenants: Tenants,
         keys: &[ConfigKey],
     ) -> Result<Vec<Self>, SqlError> {
-        let values = named_batch(tenants, keys);
+        let values = batch_key_values(tenants, keys);
         let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
         let index = |mark: &RowMark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
         session.each(&sql::for_several(sql::CONFIG, CONFIGS_PER_BATCH), &values, &mut |row| {
-            let found = rows::config(row, tenants);
-            if let Some(at) = index(&found.mark) {
-                entries[at].formals.push(found);
+            let config = rows::config(row, tenants);
+            if let Some(at) = index(&config.mark) {
+                entries[at].formals.push(config);
             }
         })?;
         session.each(&sql::for_several(sql::GRAYS, CONFIGS_PER_BATCH), &values, &mut |row| {
@@ -139,7 +129,7 @@ impl Entry {
                 return;
             };
             match gray {
-                Ok(found) => entries[at].grays.push(found),
+                Ok(config) => entries[at].grays.push(config),
                 Err(mark) => entries[at].invalid_grays.push(mark),
             }
         })?;
@@ -190,7 +180,7 @@ impl Entry {
         self.leftovers.iter().any(|slot| slot.gray.as_deref() == gray)
     }
 
-    /// What readers are to see.
+    /// The row that is served to readers.
     pub fn row(&self) -> StoredRow {
         let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.value.name).collect();
         let gray =
@@ -257,7 +247,8 @@ fn decide(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, b
     let differ = named.md5 != empty.md5;
     let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
     if named.is_copy == empty.is_copy {
-        // We write the empty name as a copy. If it is none, Nacos 2 has written it since.
+        // We write the row under the empty name as a copy. If it is not one, Nacos 2 has written it
+        // since.
         let by_time = named.modified_ms > empty.modified_ms + ROUNDING_MS;
         let is_named = last_tenant.map_or(by_time, |tenant| !tenant.is_empty());
         return (is_named, differ && is_edited(if is_named { empty } else { named }));
@@ -296,17 +287,17 @@ mod tests {
     }
 
     #[test]
-    fn the_baseline_shows_which_row_was_edited_whatever_the_times() {
+    fn baseline_identifies_the_edited_row_regardless_of_times() {
         for time in [0, 5_000, 9_000] {
-            let of_a = |content| Origin {
+            let copy_of_a = |content| Origin {
                 baseline: Some(baseline(Md5::digest("a"))),
                 ..copy(content, time)
             };
-            assert_eq!(decide(&row("a", 5_000), &of_a("a"), None), NAMED);
-            assert_eq!(decide(&row("b", 5_000), &of_a("a"), None), NAMED);
-            assert_eq!(decide(&row("a", 5_000), &of_a("b"), None), EMPTY);
-            assert_eq!(decide(&row("b", 5_000), &of_a("b"), None), NAMED);
-            assert_eq!(decide(&row("b", 5_000), &of_a("c"), None), (true, true));
+            assert_eq!(decide(&row("a", 5_000), &copy_of_a("a"), None), NAMED);
+            assert_eq!(decide(&row("b", 5_000), &copy_of_a("a"), None), NAMED);
+            assert_eq!(decide(&row("a", 5_000), &copy_of_a("b"), None), EMPTY);
+            assert_eq!(decide(&row("b", 5_000), &copy_of_a("b"), None), NAMED);
+            assert_eq!(decide(&row("b", 5_000), &copy_of_a("c"), None), (true, true));
         }
     }
 

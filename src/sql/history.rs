@@ -10,15 +10,12 @@ use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
 use nacre_shards::durable::query::{HistoryGray, HistoryRow, OlderRows, StateQuery, StateReply};
 
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn execute(
     session: &mut dyn Session,
     tenants: Tenants,
     query: &StateQuery,
 ) -> Result<StateReply, SqlError> {
-    let named = |key| entry::named(tenants, key).to_vec();
+    let named = |key| entry::key_values(tenants, key).to_vec();
     Ok(match query {
         StateQuery::Page { key, number, size } => {
             let mut values = named(key);

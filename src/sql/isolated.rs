@@ -78,7 +78,7 @@ mod tests {
         assert_eq!(session.is_writable(), Ok(true));
         let result = session.each("", &[], &mut |_| panic!("a bug"));
         assert!(
-            matches!(result, Err(SqlError::ConnectionLost(why)) if why.contains("internal error"))
+            matches!(result, Err(SqlError::ConnectionLost(reason)) if reason.contains("internal error"))
         );
         assert!(session.0.is_none());
         assert!(matches!(session.commit(), Err(SqlError::ConnectionLost(_))));

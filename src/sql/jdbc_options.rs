@@ -4,7 +4,6 @@ use super::target::{Encryption, Platform, UrlError, unknown_value};
 use nacre_transport::tls::VerifyMode;
 use std::path::PathBuf;
 
-/// The parameters of one URL.
 #[derive(Debug, Default)]
 pub struct JdbcOptions {
     /// `sslMode` or `sslmode`.
@@ -20,9 +19,6 @@ pub struct JdbcOptions {
 
 impl JdbcOptions {
     /// Applies a parameter. Returns false if it is not about TLS.
-    ///
-    /// # Errors
-    /// The value is invalid.
     pub fn set(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, UrlError> {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
@@ -127,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_of_mysql_count_together() {
+    fn mysql_parameters_combine_into_one_mode() {
         for (parameters, expected) in [
             ("", Encryption::Preferred),
             ("useSSL=false", Encryption::None),
@@ -152,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_of_postgresql_count_together() {
+    fn postgresql_parameters_combine_into_one_mode() {
         for (parameters, expected) in [
             ("", Encryption::Preferred),
             ("ssl=false", Encryption::None),
@@ -170,7 +166,7 @@ mod tests {
 
     #[test]
     fn invalid_values_are_rejected() {
-        for (platform, name, value, why) in [
+        for (platform, name, value, expected) in [
             (Platform::MySql, "sslMode", "VERIFY", "VERIFY_CA or VERIFY_IDENTITY"),
             (Platform::MySql, "useSSL", "1", "true or false"),
             (Platform::PostgreSql, "sslmode", "on", "verify-ca or verify-full"),
@@ -178,14 +174,14 @@ mod tests {
             (Platform::PostgreSql, "sslfactory", "org.example.Own", "NonValidatingFactory"),
         ] {
             let error = JdbcOptions::default().set(platform, name, value).unwrap_err().to_string();
-            assert!(error.contains(why) && error.contains(value), "{error}");
+            assert!(error.contains(expected) && error.contains(value), "{error}");
         }
         let other = JdbcOptions::default().set(Platform::PostgreSql, "useSSL", "true");
         assert_eq!(other, Ok(false));
     }
 
     #[test]
-    fn files_are_named_as_paths_or_urls() {
+    fn ca_file_accepts_paths_and_file_urls() {
         for (value, expected) in [
             ("file:/a/b.pem", Some("/a/b.pem")),
             ("file:///a/b.pem", Some("/a/b.pem")),

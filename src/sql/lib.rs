@@ -5,21 +5,20 @@
 #![cfg_attr(not(feature = "drivers"), allow(dead_code))]
 
 #[cfg(feature = "drivers")]
-mod authorities;
+mod ca;
 mod change;
 mod client;
 mod connection;
 mod emptied;
 mod entry;
-mod follow;
 mod history;
 mod isolated;
 mod jdbc_options;
 mod leftover;
+mod legacy_schema;
 mod limits;
 #[cfg(feature = "drivers")]
 mod mysql;
-mod older;
 #[cfg(feature = "drivers")]
 mod postgres;
 mod queue;
@@ -29,6 +28,7 @@ mod session;
 mod statements;
 pub mod target;
 mod thread;
+mod watcher;
 mod zone;
 
 pub use client::{Database, ReadyError};

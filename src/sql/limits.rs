@@ -11,7 +11,7 @@ pub const JOB_BYTES_MAX: usize = 64 << 20;
 /// Results that wait for the core. The thread pauses when there are more.
 pub const REPORTS_MAX: usize = 256;
 
-/// Tries of a transaction that collides with others.
+/// Attempts of a transaction that conflicts with others.
 pub const TRIES_MAX: u32 = 5;
 
 /// A job that could not start for this long is rejected, so that no write is applied long after its
@@ -49,7 +49,7 @@ pub const RESTORE_GRACE: Duration = Duration::from_secs(30);
 /// Problems that are logged and listed by name; all are counted.
 pub const PROBLEMS_LISTED_MAX: usize = 20;
 
-/// Pause between tries to connect.
+/// Pause between connection attempts.
 pub const CONNECT_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval of searching for a writable server while there is none.

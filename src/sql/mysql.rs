@@ -1,6 +1,6 @@
 //! MySQL and MariaDB.
 
-use super::authorities;
+use super::ca;
 use super::session::{Row, Session, SqlError, Value};
 use super::statements::{with_tags, with_times};
 use super::target::{Encryption, Target};
@@ -22,7 +22,7 @@ const PREPARED_MAX: usize = 128;
 /// only limits what it receives.
 const PACKET_BYTES_MAX: usize = 1 << 30;
 
-/// Bytes of a packet that are reserved for everything but its texts.
+/// Bytes of a packet that are reserved for everything but its string values.
 const PACKET_OVERHEAD_BYTES: usize = 512;
 
 /// Session settings that differ from the server's defaults.
@@ -37,7 +37,6 @@ const SESSION_SETUP: [&str; 4] = [
     "SET SESSION group_concat_max_len = 1048576",
 ];
 
-/// A connection to one server.
 pub struct MySql {
     conn: Conn,
     translations: HashMap<String, Translated>,
@@ -49,10 +48,6 @@ pub struct MySql {
 }
 
 impl MySql {
-    /// Connects and logs in.
-    ///
-    /// # Errors
-    /// The server cannot be reached or refuses.
     pub fn connect(target: &Target) -> Result<Self, SqlError> {
         let tls = tls(target)?;
         let connected = match open(target, tls) {
@@ -65,17 +60,14 @@ impl MySql {
         for statement in SESSION_SETUP {
             conn.query_drop(statement).map_err(classify_error)?;
         }
-        let (zone, texts) = (target.zone, HashMap::new());
-        let mut session = Self { conn, translations: texts, packet_bytes: 0, zone, offset_s: None };
+        let (zone, translations) = (target.zone, HashMap::new());
+        let mut session = Self { conn, translations, packet_bytes: 0, zone, offset_s: None };
         session.packet_bytes = session.scalar("SELECT @@max_allowed_packet")?.number() as usize;
         Ok(session)
     }
 
     /// The seconds by which the URL's time zone is ahead of the server's. Call it before any
     /// statement, while the session is still in the server's zone.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     pub fn zone_lead_s(&mut self) -> Result<i32, SqlError> {
         let Some(zone) = self.zone else { return Ok(0) };
         let own = self.scalar("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.text();
@@ -219,7 +211,7 @@ fn tls(target: &Target) -> Result<Option<SslOpts>, SqlError> {
         Encryption::Verified(VerifyMode::Full) => SslOpts::default(),
     };
     if let Some(path) = &target.ca_file {
-        authorities::read(path)?;
+        ca::read(path)?;
     }
     Ok(Some(tls.with_root_cert_path(target.ca_file.clone())))
 }

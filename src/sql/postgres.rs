@@ -6,7 +6,7 @@
 mod setup;
 mod tls;
 
-use super::authorities;
+use super::ca;
 use super::session::{Row, Session, SqlError, Value};
 use super::statements::{with_tags, with_times};
 use super::target::{Encryption, Target};
@@ -23,7 +23,6 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres::types::{Format, FromSql, IsNull, ToSql, Type};
 use tokio_postgres::{Client, Config, RowStream};
 
-/// A connection to one server.
 pub struct Postgres {
     client: Client,
     driver: Driver,
@@ -72,7 +71,7 @@ impl Driver {
         }
     }
 
-    /// Hands over each row as it arrives. Returns the number of rows that matched.
+    /// Passes each row to `take` as it arrives. Returns the number of rows that matched.
     fn receive(
         &self,
         query: impl Future<Output = Result<RowStream, tokio_postgres::Error>>,
@@ -97,10 +96,6 @@ impl Drop for Driver {
 }
 
 impl Postgres {
-    /// Connects and logs in.
-    ///
-    /// # Errors
-    /// The server cannot be reached or refuses.
     pub fn connect(target: &Target) -> Result<Self, SqlError> {
         let mut config = Config::new();
         config
@@ -118,7 +113,7 @@ impl Postgres {
             Encryption::Preferred => SslMode::Prefer,
             Encryption::Any | Encryption::Verified(_) => SslMode::Require,
         });
-        let tls = Tls(authorities::client_config(target)?);
+        let tls = Tls(ca::client_config(target)?);
         let driver = Driver::new(target.response_timeout)?;
         let connect = async {
             let mut connected = config.connect(tls.clone()).await;
@@ -213,7 +208,7 @@ impl Session for Postgres {
     }
 }
 
-/// The statement as PostgreSQL takes it: numbered values, other quotes and times.
+/// Translates a statement to PostgreSQL: numbered parameters, identifier quotes and time functions.
 fn translated(statement: &str) -> String {
     let text = statement.replace('`', "\"").replace("SOON()", "NOW()");
     let text = text.replace("CLOCK()", "CAST(EXTRACT(EPOCH FROM NOW()) AS bigint)");

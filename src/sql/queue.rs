@@ -46,7 +46,6 @@ impl Job {
     }
 }
 
-/// A job in the queue.
 #[derive(Debug)]
 pub struct Pending {
     pub job: Job,
@@ -88,13 +87,13 @@ impl Queue {
         self.jobs.push_front(locked);
         let (same, others): (VecDeque<_>, _) =
             self.jobs.drain(..).partition(|pending| pending.subject == subject);
-        let (expired, kept): (Vec<_>, Vec<_>) =
+        let (expired, retained): (Vec<_>, Vec<_>) =
             same.into_iter().partition(|pending| retry_at - pending.received > timeout);
-        if !kept.is_empty() {
+        if !retained.is_empty() {
             self.retry_at.insert(subject, retry_at);
         }
         self.jobs = others;
-        self.jobs.extend(kept);
+        self.jobs.extend(retained);
         expired.into_iter().map(|pending| pending.job).collect()
     }
 }

@@ -52,7 +52,7 @@ pub fn author(user: &str) -> &str {
     if user == COPIER { "nacos_namespace_migrate (client)" } else { user }
 }
 
-/// Begins the `src_ip` of a copy that records its baseline.
+/// The prefix of a copy's `src_ip`, which records its baseline.
 const BASELINE_PREFIX: &str = "md5:";
 
 /// The `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written. It shows
@@ -104,7 +104,7 @@ pub fn label(key: &ConfigKey) -> String {
     format!("config {data_id:?} (group {group:?}, namespace {namespace:?})")
 }
 
-/// Who wrote a row and when; decides between the two rows of a config in the default namespace.
+/// The author and time of a row; decides between the two rows of a config in the default namespace.
 #[derive(Debug, Clone)]
 pub struct Origin {
     pub tenant: String,
@@ -181,7 +181,6 @@ impl Common {
     }
 }
 
-/// Reads a config.
 pub fn config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
         Common::read(row, tenants);
@@ -198,8 +197,6 @@ pub fn config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
     common.into_row(variant)
 }
 
-/// Reads a gray variant.
-///
 /// # Errors
 /// Its rule is invalid or of an unsupported type. The mark has the problem.
 pub fn gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark> {
@@ -260,8 +257,8 @@ pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>, comment: &s
         *details;
     match gray {
         None => {
-            let texts = [config_type, tags, source_user, description, usage, effect, schema];
-            for (name, text) in EXTRAS.into_iter().zip(texts) {
+            let fields = [config_type, tags, source_user, description, usage, effect, schema];
+            for (name, text) in EXTRAS.into_iter().zip(fields) {
                 if !text.trim().is_empty() {
                     json.insert(name.to_owned(), text.into());
                 }
@@ -282,12 +279,12 @@ pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>, comment: &s
 /// The details in an `ext_info`, in the order of [`EXTRAS`], and the rule of a gray variant.
 pub fn read_extras(text: &str) -> ([String; 7], Option<(RuleKind, String, i32)>) {
     let json: Json = serde_json::from_str(text).unwrap_or_default();
-    let texts = EXTRAS.map(|name| json[name].as_str().unwrap_or_default().to_owned());
+    let fields = EXTRAS.map(|name| json[name].as_str().unwrap_or_default().to_owned());
     let rule = match &json["gray_rule"] {
         Json::String(text) => serde_json::from_str(text).ok().as_ref().and_then(read_rule),
         rule => read_rule(rule),
     };
-    (texts, rule)
+    (fields, rule)
 }
 
 /// The comment in an `ext_info`; empty if there is none.
@@ -296,7 +293,7 @@ pub fn read_comment(text: &str) -> String {
     json[COMMENT].as_str().unwrap_or_default().to_owned()
 }
 
-/// NULL if the text is empty, as Nacos leaves what was not given.
+/// NULL if the text is empty, as Nacos stores unset values.
 pub fn or_null(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { text.into() }
 }
@@ -320,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_namespace_has_two_names_if_wanted() {
+    fn default_namespace_has_two_names_in_compatible_mode() {
         let (both, one) = (Tenants { both: true }, Tenants { both: false });
         assert_eq!(
             (both.names("public"), one.names("public")),

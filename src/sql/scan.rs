@@ -12,8 +12,8 @@ use std::ops::Bound::{Excluded, Included};
 use std::time::Instant;
 
 #[derive(Debug)]
-struct KnownRow {
-    print: u64,
+struct RecordedRow {
+    fingerprint: u64,
     content_bytes: u64,
     key: Option<ConfigKey>,
 }
@@ -23,7 +23,7 @@ struct KnownRow {
 pub struct Scan {
     table: &'static str,
     statement: Statement,
-    known: BTreeMap<u64, KnownRow>,
+    recorded: BTreeMap<u64, RecordedRow>,
     problems: BTreeMap<u64, String>,
     /// Since when rows are missing that a restore may bring back.
     missing: HashMap<u64, Instant>,
@@ -36,7 +36,7 @@ pub struct Scan {
 impl Scan {
     pub fn new(table: &'static str, statement: Statement) -> Self {
         let (known, problems, missing) = Default::default();
-        Self { table, statement, known, problems, missing, cursor: 0, is_urgent: false }
+        Self { table, statement, recorded: known, problems, missing, cursor: 0, is_urgent: false }
     }
 
     /// Starts an urgent pass over the whole table.
@@ -45,13 +45,13 @@ impl Scan {
     }
 
     /// Finishes the current pass without pauses.
-    pub fn hurry(&mut self) {
+    pub fn set_urgent(&mut self) {
         self.is_urgent = true;
     }
 
     /// Whether a row is as it was recorded.
     pub fn is_unchanged(&self, mark: &RowMark) -> bool {
-        self.known.get(&mark.id).is_some_and(|known| known.print == mark.fingerprint)
+        self.recorded.get(&mark.id).is_some_and(|known| known.fingerprint == mark.fingerprint)
     }
 
     pub fn is_urgent(&self) -> bool {
@@ -69,7 +69,7 @@ impl Scan {
 
     /// Records a row. If its id belonged to another config before, returns that config.
     pub fn record(&mut self, mark: &RowMark) -> Option<ConfigKey> {
-        let RowMark { id, fingerprint: print, content_bytes, key, problem } = mark;
+        let RowMark { id, fingerprint, content_bytes, key, problem } = mark;
         self.missing.remove(id);
         match problem {
             Some(problem) => {
@@ -77,13 +77,17 @@ impl Scan {
             }
             None => self.problems.remove(id),
         };
-        let row = KnownRow { print: *print, content_bytes: *content_bytes, key: key.clone() };
-        self.known.insert(*id, row)?.key.filter(|old| Some(old) != key.as_ref())
+        let row = RecordedRow {
+            fingerprint: *fingerprint,
+            content_bytes: *content_bytes,
+            key: key.clone(),
+        };
+        self.recorded.insert(*id, row)?.key.filter(|old| Some(old) != key.as_ref())
     }
 
     /// Forgets a row of a config, unless its id belongs to another config by now.
     pub fn forget(&mut self, id: u64, key: &ConfigKey) {
-        if self.known.get(&id).is_some_and(|row| row.key.as_ref() == Some(key)) {
+        if self.recorded.get(&id).is_some_and(|row| row.key.as_ref() == Some(key)) {
             self.remove(id);
         }
     }
@@ -91,13 +95,13 @@ impl Scan {
     fn remove(&mut self, id: u64) -> Option<ConfigKey> {
         self.problems.remove(&id);
         self.missing.remove(&id);
-        self.known.remove(&id)?.key
+        self.recorded.remove(&id)?.key
     }
 
     /// The number of rows of the next page.
     fn page_rows(&self) -> u64 {
         let (mut rows, mut bytes) = (0, 0);
-        for (_, row) in self.known.range((Excluded(self.cursor), Included(u64::MAX))) {
+        for (_, row) in self.recorded.range((Excluded(self.cursor), Included(u64::MAX))) {
             (rows, bytes) = (rows + 1, bytes + row.content_bytes);
             if rows >= MARKS_PER_PAGE || bytes >= MARKED_BYTES_PER_PAGE {
                 return rows;
@@ -109,9 +113,6 @@ impl Scan {
 
     /// Compares the next page, and adds the configs whose rows are new, changed or gone.
     /// `may_restore`: a table was missing recently.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     pub fn compare(
         &mut self,
         session: &mut dyn Session,
@@ -134,12 +135,13 @@ impl Scan {
             }
         }
         let range = (Excluded(self.cursor), Included(if is_last { u64::MAX } else { end }));
-        let ids = self.known.range(range).map(|(id, _)| *id);
-        let gone: Vec<u64> = ids.filter(|id| !present.contains(id)).collect();
-        // A restore empties the table for a while. Clients must not be told that all is deleted.
-        let is_suspect = (gone.len() >= MASS_DELETION_ROWS && gone.len() > present.len())
+        let ids = self.recorded.range(range).map(|(id, _)| *id);
+        let vanished: Vec<u64> = ids.filter(|id| !present.contains(id)).collect();
+        // A restore empties the table temporarily. Clients must not be notified that everything was
+        // deleted.
+        let is_suspect = (vanished.len() >= MASS_DELETION_ROWS && vanished.len() > present.len())
             || (may_restore && present.is_empty() && self.cursor == 0);
-        for id in gone {
+        for id in vanished {
             if !is_suspect || now - *self.missing.entry(id).or_insert(now) >= RESTORE_GRACE {
                 changed.extend(self.remove(id));
             }

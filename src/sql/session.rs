@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-/// A value that is sent or received.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Value {
     Null,
@@ -86,13 +85,13 @@ pub enum SqlError {
 
 impl fmt::Display for SqlError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::ConnectionLost(why)
-        | Self::Conflict(why)
-        | Self::Locked(why)
-        | Self::ReadOnly(why)
-        | Self::Setup(why)
-        | Self::Rejected(why)) = self;
-        f.write_str(why)
+        let (Self::ConnectionLost(reason)
+        | Self::Conflict(reason)
+        | Self::Locked(reason)
+        | Self::ReadOnly(reason)
+        | Self::Setup(reason)
+        | Self::Rejected(reason)) = self;
+        f.write_str(reason)
     }
 }
 
@@ -113,11 +112,10 @@ pub type Statement = &'static str;
 
 /// An open connection. Every call fails after the URL's `socketTimeout` without a response.
 pub trait Session: Send {
-    /// Reads rows and hands over each one as it arrives: no more than one is held here, since a
-    /// content may have 10 MB.
+    /// Streams rows to `take`. At most one is buffered, since a content may have 10 MB.
     ///
     /// # Errors
-    /// See [`SqlError`]. Rows that were handed over before may be incomplete as a whole.
+    /// After an error, the rows passed so far may be only a part of the result.
     fn each(
         &mut self,
         statement: &str,
@@ -125,10 +123,7 @@ pub trait Session: Send {
         take: &mut dyn FnMut(Row),
     ) -> Result<(), SqlError>;
 
-    /// Reads rows that are small.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Collects all rows. Only for small rows.
     fn read(&mut self, statement: &str, values: &[Value]) -> Result<Vec<Row>, SqlError> {
         let mut rows = Vec::new();
         self.each(statement, values, &mut |row| rows.push(row))?;
@@ -137,9 +132,6 @@ pub trait Session: Send {
 
     /// Changes rows. Returns the id of the inserted row if the statement ends with `RETURNING`, and
     /// otherwise the number of rows that matched.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError>;
 
     /// Updates or deletes a row on condition that it still has the values that were read.
@@ -153,28 +145,13 @@ pub trait Session: Send {
         }
     }
 
-    /// Begins a transaction.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     fn begin(&mut self) -> Result<(), SqlError>;
 
     /// Commits the transaction. After an error, its outcome is unknown.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     fn commit(&mut self) -> Result<(), SqlError>;
 
-    /// Rolls the transaction back.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     fn roll_back(&mut self) -> Result<(), SqlError>;
 
-    /// Whether this server accepts writes.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     fn is_writable(&mut self) -> Result<bool, SqlError>;
 }
 

@@ -1,8 +1,8 @@
 //! All SQL statements, in the dialect of [`Statement`](super::session::Statement).
 //!
-//! They are written for the tables of Nacos 2.5 and later (`schema/`); `older` adapts them to
-//! earlier ones. Values are always bound as parameters. Names are always compared with `==`: most
-//! collations ignore trailing spaces, and some of Nacos' tables also ignore case and accents.
+//! They are written for the tables of Nacos 2.5 and later (`schema/`); `legacy_schema` adapts them
+//! to earlier ones. Values are always bound as parameters. Names are always compared with `==`:
+//! most collations ignore trailing spaces, and some of Nacos' tables also ignore case and accents.
 
 use super::session::Statement;
 
@@ -175,7 +175,7 @@ pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id \
 pub const DELETIONS: Statement = "SELECT data_id, group_id FROM his_config_info \
     WHERE nid > ? AND nid <= ? AND tenant_id = '' AND op_type LIKE 'D%'";
 
-/// The last changes of one config. Their numbers rise, whatever the clocks say.
+/// The last changes of one config. Their ids increase regardless of clocks.
 pub const LAST_CHANGES: Statement = concat!(
     "SELECT MS(gmt_modified), tenant_id, publish_type, gray_name, op_type, src_user ",
     "FROM his_config_info WHERE ",

@@ -54,14 +54,14 @@ pub enum Encryption {
     Verified(VerifyMode),
 }
 
-/// One server, and how to log in there.
+/// One database server, with its credentials and options.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub platform: Platform,
     pub host: String,
     pub port: u16,
     pub database: String,
-    /// Of PostgreSQL; `None`: the server's default.
+    /// The PostgreSQL schema; `None`: the server's default.
     pub schema: Option<String>,
     pub user: String,
     pub password: Password,
@@ -150,7 +150,6 @@ impl fmt::Display for Target {
     }
 }
 
-/// Why a JDBC URL is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     #[error("unsupported scheme: expected a JDBC URL such as {example}")]
@@ -176,16 +175,13 @@ pub enum UrlError {
 
 impl Target {
     /// Reads a URL. One that names several hosts gives a target for each.
-    ///
-    /// # Errors
-    /// What is wrong with it, and what would be right.
     pub fn parse(
         platform: Platform,
         url: &str,
         user: &str,
         password: &Password,
     ) -> Result<Vec<Self>, UrlError> {
-        let (own, example) = match platform {
+        let (schemes, example) = match platform {
             Platform::MySql => (
                 &["jdbc:mysql:", "jdbc:mariadb:"][..],
                 "jdbc:mysql://127.0.0.1:3306/nacos?connectTimeout=1000",
@@ -196,17 +192,17 @@ impl Target {
         };
 
         let (scheme, rest) = url.split_once("//").ok_or(UrlError::Scheme { example })?;
-        let mode = own.iter().find_map(|driver| scheme.strip_prefix(driver));
+        let mode = schemes.iter().find_map(|driver| scheme.strip_prefix(driver));
         let is_valid = |mode: &str| {
             mode.is_empty() || (platform == Platform::MySql && MULTI_HOST_MODES.contains(&mode))
         };
         let rest = mode.is_some_and(is_valid).then_some(rest);
         let rest = rest.ok_or(UrlError::Scheme { example })?;
-        let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-        if place.contains('@') || place.to_ascii_lowercase().contains("password=") {
+        let (location, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+        if location.contains('@') || location.to_ascii_lowercase().contains("password=") {
             return Err(UrlError::Credentials);
         }
-        let (hosts, database) = place.split_once('/').ok_or(UrlError::Database { example })?;
+        let (hosts, database) = location.split_once('/').ok_or(UrlError::Database { example })?;
         if database.is_empty() || database.contains('/') {
             return Err(UrlError::Database { example });
         }
@@ -214,7 +210,7 @@ impl Target {
             platform,
             host: String::new(),
             port: platform.port(),
-            database: decoded(database)?,
+            database: percent_decode(database)?,
             schema: None,
             user: user.to_owned(),
             password: password.clone(),
@@ -228,7 +224,7 @@ impl Target {
         let mut options = JdbcOptions::default();
         for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            let value = decoded(value)?;
+            let value = percent_decode(value)?;
             if !options.set(platform, name, &value)? {
                 target.set(name, &value)?;
             }
@@ -341,8 +337,7 @@ fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
     is_valid.then_some((endpoint.host, endpoint.port))
 }
 
-/// Decodes percent escapes.
-fn decoded(text: &str) -> Result<String, UrlError> {
+fn percent_decode(text: &str) -> Result<String, UrlError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, tail @ ..] = rest {
@@ -382,8 +377,8 @@ mod tests {
         assert_eq!(target.response_timeout, Duration::from_secs(3));
         assert_eq!(target.encryption, Encryption::None);
         let two = parse(Platform::MySql, "jdbc:mariadb://a,[::1]:1/n?sslMode=REQUIRED").unwrap();
-        let places: Vec<_> = two.iter().map(|target| (&*target.host, target.port)).collect();
-        assert_eq!(places, [("a", 3306), ("::1", 1)]);
+        let addresses: Vec<_> = two.iter().map(|target| (&*target.host, target.port)).collect();
+        assert_eq!(addresses, [("a", 3306), ("::1", 1)]);
         assert_eq!(two[1].encryption, Encryption::Any);
         let url = "jdbc:postgresql://h/nacos?currentSchema=own&socketTimeout=7&\
                    sslmode=verify-ca&sslrootcert=/etc/a%20b.pem";
@@ -396,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn host_forms_of_the_mysql_drivers() {
+    fn parses_mysql_multi_host_urls() {
         for url in [
             "jdbc:mysql:loadbalance://a,[::1]:1/n",
             "jdbc:mariadb:sequential://a:3306,[::1]:1/n",
@@ -404,8 +399,8 @@ mod tests {
             "jdbc:mysql://(host=a,port=3306),(port=1,host=[::1])/n",
         ] {
             let targets = parse(Platform::MySql, url).unwrap();
-            let shown: Vec<_> = targets.iter().map(ToString::to_string).collect();
-            assert_eq!(shown, ["mysql at a:3306, database n", "mysql at [::1]:1, database n"]);
+            let names: Vec<_> = targets.iter().map(ToString::to_string).collect();
+            assert_eq!(names, ["mysql at a:3306, database n", "mysql at [::1]:1, database n"]);
         }
         for hosts in ["address=(host=a)(sslMode=REQUIRED)", "address=(port=1)", "(host=a,port=x)"] {
             let error = parse(Platform::MySql, &format!("jdbc:mysql://{hosts}/n")).unwrap_err();
@@ -415,7 +410,7 @@ mod tests {
 
     #[test]
     fn invalid_urls_report_the_cause() {
-        for (url, why) in [
+        for (url, expected) in [
             ("mysql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
             ("jdbc:postgresql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
             ("jdbc:mysql://h", "invalid database name"),
@@ -432,7 +427,7 @@ mod tests {
             ("jdbc:mysql://h/%zz", "hexadecimal"),
         ] {
             let error = parse(Platform::MySql, url).unwrap_err();
-            assert!(error.contains(why), "{url}: {error}");
+            assert!(error.contains(expected), "{url}: {error}");
         }
     }
 }

@@ -3,21 +3,21 @@
 
 use super::change::{self, WriteError};
 use super::connection::{Connection, connect};
-use super::follow::{TableWatcher, Verification};
 use super::history;
+use super::legacy_schema;
 use super::limits::{
     CHECK_EVERY, CLOCK_SKEW_MAX_S, CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, PAUSE_PER_POLL,
     POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, REPORTS_MAX, SWEEPS_MAX,
 };
-use super::older;
 use super::queue::{Job, Pending, Queue};
 use super::rows::Tenants;
 use super::session::{Row, SqlError};
 use super::statements as sql;
 use super::target::Target;
+use super::watcher::{TableWatcher, Verification};
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
-use nacre_shards::durable::answer::{CommandReply, CommitError, Refused};
+use nacre_shards::durable::answer::{CommandRejection, CommandReply, CommitError};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::durable::stored::{ScratchState, StoredRow};
@@ -44,9 +44,7 @@ pub enum Report {
         ticket: u64,
         reply: StateReply,
     },
-    /// The state of the connection has changed.
     Health(Health),
-    /// The problems have changed.
     Problems(Problems),
 }
 
@@ -61,7 +59,6 @@ pub struct Problems {
 /// Whether the database can be used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Health {
-    /// Not connected yet.
     #[default]
     Starting,
     /// Connected to this server.
@@ -80,7 +77,9 @@ impl fmt::Display for Health {
             Health::Starting => f.write_str("not connected yet"),
             Health::Writable(server) => write!(f, "in use: {server}"),
             Health::ReadOnly(server) => write!(f, "READ-ONLY: {server}"),
-            Health::Unavailable(why) | Health::Unusable(why) => write!(f, "UNAVAILABLE: {why}"),
+            Health::Unavailable(reason) | Health::Unusable(reason) => {
+                write!(f, "UNAVAILABLE: {reason}")
+            }
         }
     }
 }
@@ -93,11 +92,8 @@ pub struct DatabaseChannels {
     pub core_waker: Arc<CoreWaker>,
 }
 
-/// Starts the thread. Call it on the main thread before the cores start: a thread inherits the CPUs
-/// of its creator. It ends when the core drops its ends.
-///
-/// # Errors
-/// The thread or a descriptor cannot be created.
+/// Starts the thread. Call it on the main thread before the cores start: a thread inherits the CPU
+/// affinity of its creator. It ends when the core drops its channels.
 pub fn start(
     targets: Vec<Target>,
     tenants: Tenants,
@@ -106,26 +102,26 @@ pub fn start(
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
-    let outlet = Outlet { sender, core_waker: core_waker.clone(), is_closed: false };
+    let outlet = ReportSender { sender, core_waker: core_waker.clone(), is_closed: false };
     let worker = Worker::new(targets, tenants, reads_configs, outlet);
     thread::Builder::new().name("database".to_owned()).spawn(move || worker.run(&inbox))?;
     Ok(DatabaseChannels { jobs, reports, core_waker })
 }
 
-#[allow(clippy::disallowed_methods)] // Pauses of a thread that is no core.
+#[allow(clippy::disallowed_methods)] // This thread is not a core, so it may read the clock.
 fn now() -> Instant {
     Instant::now()
 }
 
-struct Outlet {
+struct ReportSender {
     sender: SyncSender<Report>,
     core_waker: Arc<CoreWaker>,
     is_closed: bool,
 }
 
-impl Outlet {
+impl ReportSender {
     /// Waits while too many reports are unread.
-    fn put(&mut self, report: Report) {
+    fn send(&mut self, report: Report) {
         self.is_closed |= self.sender.send(report).is_err();
         self.core_waker.wake_if_asleep();
     }
@@ -138,14 +134,14 @@ struct Worker {
     targets: Vec<Target>,
     tenants: Tenants,
     connection: Option<Connection>,
-    /// Everything was read once.
+    /// The initial load has completed.
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
     warned: (Option<String>, i32),
     queue: Queue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
     lock_timeout: Duration,
-    /// As they were reported last.
+    /// The problems that were last reported.
     problems: Problems,
     clock_problem: Option<String>,
     /// Since when every poll has met a lock.
@@ -155,7 +151,7 @@ struct Worker {
     check_at: Instant,
     watcher: TableWatcher,
     scratch: ScratchState,
-    outlet: Outlet,
+    outlet: ReportSender,
     health: Health,
     connect_at: Instant,
     poll_at: Instant,
@@ -164,7 +160,12 @@ struct Worker {
 }
 
 impl Worker {
-    fn new(targets: Vec<Target>, tenants: Tenants, reads_configs: bool, outlet: Outlet) -> Self {
+    fn new(
+        targets: Vec<Target>,
+        tenants: Tenants,
+        reads_configs: bool,
+        outlet: ReportSender,
+    ) -> Self {
         Self {
             lock_timeout: targets
                 .iter()
@@ -222,11 +223,11 @@ impl Worker {
             && let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded)
         {
             let session = &mut *connection.session;
-            let mut sink = |rows| self.outlet.put(Report::Rows(rows));
+            let mut sink = |rows| self.outlet.send(Report::Rows(rows));
             match self.watcher.verify(session, verification, now(), &mut sink) {
                 Ok(true) => {
                     let (ticket, reply) = (*ticket, StateReply::Current);
-                    self.outlet.put(Report::QueryReply { ticket, reply });
+                    self.outlet.send(Report::QueryReply { ticket, reply });
                     self.syncs.remove(index);
                 }
                 Ok(false) => {
@@ -247,20 +248,20 @@ impl Worker {
     fn set_health(&mut self, health: Health) {
         if self.health != health {
             self.health = health.clone();
-            self.outlet.put(Report::Health(health));
+            self.outlet.send(Report::Health(health));
         }
     }
 
     /// Connects, and keeps the current connection unless the new one is writable.
     fn connect(&mut self) {
         match connect(&self.targets) {
-            Ok(found) if !found.is_writable && self.connection.is_some() => {}
-            Ok(found) => {
+            Ok(opened) if !opened.is_writable && self.connection.is_some() => {}
+            Ok(opened) => {
                 // Another server may lack the last changes of the one before, or have others.
                 self.watcher.resync();
-                self.warn_about(&found);
+                self.warn_about(&opened);
                 self.check_at = now();
-                self.connection = Some(found);
+                self.connection = Some(opened);
                 self.poll_at = now();
             }
             Err(failure) if self.connection.is_none() => self.disconnect(failure),
@@ -270,30 +271,30 @@ impl Worker {
         self.connect_at = now() + pause;
     }
 
-    /// Logs once what is unusual about a server.
-    fn warn_about(&mut self, found: &Connection) {
-        if let Some(lost) =
-            found.unsupported.as_ref().filter(|_| found.unsupported != self.warned.0)
+    /// Logs once that a server has an older schema or another time zone.
+    fn warn_about(&mut self, connection: &Connection) {
+        if let Some(features) =
+            connection.unsupported.as_ref().filter(|_| connection.unsupported != self.warned.0)
         {
             tracing::warn!(
                 target: "nacre::external_store::thread",
-                database = found.target,
-                unsupported = %lost,
+                database = connection.target,
+                unsupported = %features,
                 "the database has an older Nacos schema; history omits unsupported fields, and \
                  other writes that need them are rejected"
             );
         }
-        if found.zone_lead_s > 0 && found.zone_lead_s != self.warned.1 {
+        if connection.zone_lead_s > 0 && connection.zone_lead_s != self.warned.1 {
             tracing::warn!(
                 target: "nacre::external_store::thread",
-                database = found.target,
-                minutes = found.zone_lead_s / 60,
+                database = connection.target,
+                minutes = connection.zone_lead_s / 60,
                 "serverTimezone is ahead of the database's time zone: after a publish here, Nacos \
                  2.4 and later ignore their own updates of that config for as long; set the \
                  database's time_zone to the same zone"
             );
         }
-        self.warned = (found.unsupported.clone(), found.zone_lead_s);
+        self.warned = (connection.unsupported.clone(), connection.zone_lead_s);
     }
 
     /// Drops the connection and reports the error.
@@ -301,13 +302,13 @@ impl Worker {
         (self.connection, self.locked_since) = (None, None);
         self.connect_at = now() + CONNECT_EVERY;
         self.set_health(match failure {
-            SqlError::Setup(why) => Health::Unusable(why),
+            SqlError::Setup(reason) => Health::Unusable(reason),
             other => Health::Unavailable(other.to_string()),
         });
     }
 
     fn run_poll(&mut self) {
-        if self.connection.as_ref().is_some_and(|of| !of.is_writable) && now() >= self.connect_at {
+        if self.connection.as_ref().is_some_and(|it| !it.is_writable) && now() >= self.connect_at {
             self.connect();
         }
         let started_at = now();
@@ -353,12 +354,12 @@ impl Worker {
     fn poll(&mut self) -> Result<(), SqlError> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         if !self.is_loaded {
-            self.outlet.put(Report::Begin);
+            self.outlet.send(Report::Begin);
         }
         let (session, outlet) = (&mut *connection.session, &mut self.outlet);
         let mut sink = |rows: Vec<StoredRow>| {
             if !rows.is_empty() {
-                outlet.put(Report::Rows(rows));
+                outlet.send(Report::Rows(rows));
             }
         };
         if self.is_loaded {
@@ -371,7 +372,7 @@ impl Worker {
         let health = if connection.is_writable { Health::Writable } else { Health::ReadOnly };
         self.report_problems();
         self.set_health(health(server));
-        self.outlet.put(Report::Loaded);
+        self.outlet.send(Report::Loaded);
         Ok(())
     }
 
@@ -393,7 +394,8 @@ impl Worker {
             )
         });
         if connection.unsupported.is_some()
-            && older::unsupported_features(&mut *connection.session)? != connection.unsupported
+            && legacy_schema::unsupported_features(&mut *connection.session)?
+                != connection.unsupported
         {
             self.connection = None;
             self.connect();
@@ -410,7 +412,7 @@ impl Worker {
         let problems = Problems { count: all.len(), listed };
         if problems != self.problems {
             self.problems = problems.clone();
-            self.outlet.put(Report::Problems(problems));
+            self.outlet.send(Report::Problems(problems));
         }
     }
 
@@ -425,9 +427,9 @@ impl Worker {
                 self.syncs.push((*ticket, self.watcher.begin_verification(keys.clone())));
                 return self.verify(self.syncs.len() - 1);
             }
-            Job::Query { ticket, query: question } => {
-                let reply = self.query(question);
-                return self.outlet.put(Report::QueryReply { ticket: *ticket, reply });
+            Job::Query { ticket, query: state_query } => {
+                let reply = self.query(state_query);
+                return self.outlet.send(Report::QueryReply { ticket: *ticket, reply });
             }
         };
         let outcome = match Command::decode(command).map(|command| self.change(&command)) {
@@ -440,9 +442,9 @@ impl Worker {
                 }
                 return;
             }
-            Err(why) => Ok(rejection(why.to_owned())),
+            Err(error) => Ok(rejection(error.to_owned())),
         };
-        self.outlet.put(Report::Changed { ticket, outcome });
+        self.outlet.send(Report::Changed { ticket, outcome });
     }
 
     /// Rejects a job, of which nothing was written.
@@ -453,7 +455,7 @@ impl Worker {
             reason,
             "a database request timed out"
         );
-        self.outlet.put(match *job {
+        self.outlet.send(match *job {
             Job::Change { ticket, .. } => {
                 Report::Changed { ticket, outcome: Err(CommitError::Full) }
             }
@@ -464,17 +466,17 @@ impl Worker {
         });
     }
 
-    fn query(&mut self, question: &StateQuery) -> StateReply {
+    fn query(&mut self, query: &StateQuery) -> StateReply {
         let reply = match &mut self.connection {
-            Some(of) => history::execute(&mut *of.session, self.tenants, question),
+            Some(connection) => history::execute(&mut *connection.session, self.tenants, query),
             None => Err(SqlError::ConnectionLost("the database does not respond".to_owned())),
         };
         reply.unwrap_or_else(|failure| {
-            let why = failure.to_string();
+            let reason = failure.to_string();
             if matches!(failure, SqlError::ConnectionLost(_)) && self.connection.is_some() {
                 self.disconnect(failure);
             }
-            StateReply::Failed(why)
+            StateReply::Failed(reason)
         })
     }
 
@@ -496,21 +498,21 @@ impl Worker {
             let session = &mut *connection.session;
             let failure = match change::run(session, &mut self.scratch, self.tenants, command) {
                 Ok(done) => {
-                    let rows = self.watcher.wrote(done.rows, &done.entries, &done.history);
+                    let rows = self.watcher.record_write(done.rows, &done.entries, &done.history);
                     if !rows.is_empty() {
-                        self.outlet.put(Report::Rows(rows));
+                        self.outlet.send(Report::Rows(rows));
                     }
-                    return Ok(Ok(done.answer));
+                    return Ok(Ok(done.reply));
                 }
-                Err(WriteError::Unknown(why)) => {
-                    self.disconnect(SqlError::ConnectionLost(why));
+                Err(WriteError::Unknown(cause)) => {
+                    self.disconnect(SqlError::ConnectionLost(cause));
                     return Ok(Err(CommitError::Unknown));
                 }
                 Err(WriteError::NotWritten(failure)) => failure,
             };
             // Nothing was written. If the database was restarted or has failed over, the command is
             // retried there.
-            let why = match failure {
+            let cause = match failure {
                 SqlError::ConnectionLost(_) => CommitError::Database,
                 SqlError::ReadOnly(_) => CommitError::DatabaseReadOnly,
                 SqlError::Locked(reason) => return Err(LockError(reason)),
@@ -518,7 +520,7 @@ impl Worker {
             };
             self.disconnect(failure);
             if is_last {
-                return Ok(Err(why));
+                return Ok(Err(cause));
             }
             self.connect();
             self.run_poll();
@@ -530,15 +532,15 @@ impl Worker {
         if let Some(problem) = &self.clock_problem {
             return Ok(rejection(problem.clone()));
         }
-        let Some(connection) = self.connection.as_mut().filter(|of| of.is_writable) else {
+        let Some(connection) = self.connection.as_mut().filter(|it| it.is_writable) else {
             return Err(CommitError::Database);
         };
         for _ in 0..SWEEPS_MAX {
             match change::sweep(&mut *connection.session, before_ms) {
                 Ok(true) => {}
                 Ok(false) => break,
-                Err(SqlError::ConnectionLost(why)) => {
-                    self.disconnect(SqlError::ConnectionLost(why));
+                Err(SqlError::ConnectionLost(reason)) => {
+                    self.disconnect(SqlError::ConnectionLost(reason));
                     return Err(CommitError::Database);
                 }
                 Err(failure) => return Ok(rejection(failure.to_string())),
@@ -551,7 +553,7 @@ impl Worker {
 /// The rejection of a command whose values the database does not accept.
 fn rejection(reason: String) -> CommandReply {
     let text = format!("The database rejected the write: {reason}");
-    CommandReply::Rejected(Refused { code: Code::ServerError, text: text.into() })
+    CommandReply::Rejected(CommandRejection { code: Code::ServerError, text: text.into() })
 }
 
 #[cfg(test)]
@@ -562,14 +564,14 @@ mod tests {
     fn a_write_that_has_waited_too_long_is_rejected_without_running() {
         let (sender, reports) = sync_channel(1);
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-        let outlet = Outlet { sender, core_waker, is_closed: false };
-        let mut keeper = Worker::new(Vec::new(), Tenants { both: true }, true, outlet);
+        let outlet = ReportSender { sender, core_waker, is_closed: false };
+        let mut worker = Worker::new(Vec::new(), Tenants { both: true }, true, outlet);
         // A write that runs finds no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
-            keeper.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());
-            let pending = keeper.queue.pop(now()).unwrap();
-            keeper.execute(pending);
+            worker.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());
+            let pending = worker.queue.pop(now()).unwrap();
+            worker.execute(pending);
             let Ok(Report::Changed { outcome, .. }) = reports.try_recv() else { panic!() };
             assert_eq!(outcome, Err(expected));
         }

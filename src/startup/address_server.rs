@@ -19,7 +19,6 @@ const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 /// server is down.
 const CACHE_FILE: &str = "address-server.conf";
 
-/// Why the address server provided no member list.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     #[error(transparent)]
@@ -60,9 +59,6 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
 }
 
 /// Saves a list for later starts.
-///
-/// # Errors
-/// It cannot be written.
 pub fn save(list: &str, data: &Path) -> io::Result<()> {
     nacre_runtime::file::write_atomic(&data.join(CACHE_FILE), list.as_bytes())
 }
@@ -151,8 +147,8 @@ mod tests {
         let data = std::env::temp_dir().join(format!("nacre-address-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
         let server = respond_once("HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n");
-        let (list, is_old) = members(&server, &data).unwrap();
-        assert_eq!((list.as_str(), is_old), ("10.0.0.1\n10.0.0.2\n", false));
+        let (list, is_cached) = members(&server, &data).unwrap();
+        assert_eq!((list.as_str(), is_cached), ("10.0.0.1\n10.0.0.2\n", false));
         assert!(members(&server, &data).is_err(), "nothing is kept yet");
         save(&list, &data).unwrap();
         assert_eq!(members(&server, &data).unwrap(), (list, true));

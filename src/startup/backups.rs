@@ -7,28 +7,25 @@ use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::process::failure::{FatalError, exit};
 use std::sync::Arc;
 
-/// Starts the schedule, if one is configured, and adds its metrics to `shape`. Call it on the main
+/// Starts the schedule, if one is configured, and adds its metrics to `config`. Call it on the main
 /// thread, because a thread inherits the CPU affinity of its creator.
-///
-/// # Errors
-/// The thread cannot be created.
 pub fn start(
     settings: &Settings,
     readiness: &Readiness,
-    shape: MetricsConfig,
+    config: MetricsConfig,
 ) -> Result<MetricsConfig, FatalError> {
-    let Some(backup) = &settings.backup else { return Ok(shape) };
+    let Some(backup) = &settings.backup else { return Ok(config) };
     let metrics = Arc::new(BackupMetrics::new(backup.interval));
     let schedule = Schedule {
         settings: backup.clone(),
         data: settings.data.clone(),
         reserve_bytes: settings.config.reserve_bytes,
         readiness: readiness.clone(),
-        members: shape.members.clone(),
+        members: config.members.clone(),
         metrics: Arc::clone(&metrics),
     };
     schedule.start().map_err(|error| {
         FatalError::new(exit::FAILED, format!("failed to start the backup thread: {error}"))
     })?;
-    Ok(shape.with_source(metrics))
+    Ok(config.with_source(metrics))
 }

@@ -3,11 +3,11 @@
 use crate::settings::Settings;
 use nacre_node::reactor::node::Node;
 use nacre_node::telemetry::members::Members;
-use nacre_node::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter};
+use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::memory_limit::{MemoryLimit, charged_bytes};
 use nacre_runtime::{heap, panic};
-use nacre_shards::budget::{Budget, Rejection};
+use nacre_shards::budget::{Budget, BudgetRejection};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
         overheads[0] = charged_bytes(detected).saturating_sub(heap::allocated());
         budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());
         heap::set_limit(budget.heap_limit());
-        let current = budget.rejections(Rejection::Memory) + heap::rejections();
+        let current = budget.rejections(BudgetRejection::Memory) + heap::rejections();
         let (used, state_limit) = (budget.used(), budget.state_limit());
         if std::mem::replace(&mut rejections, current) != current || used > state_limit {
             exhausted_at = Some(now());
@@ -105,10 +105,10 @@ impl BudgetMetrics {
 impl MetricSource for BudgetMetrics {
     fn counters(&self) -> Vec<&SharedCounter> {
         let values = [
-            self.budget.rejections(Rejection::Memory),
+            self.budget.rejections(BudgetRejection::Memory),
             heap::rejections(),
-            self.budget.rejections(Rejection::InstanceQuota),
-            self.budget.rejections(Rejection::StorageQuota),
+            self.budget.rejections(BudgetRejection::InstanceQuota),
+            self.budget.rejections(BudgetRejection::StorageQuota),
             panic::recovered(),
         ];
         self.counters.iter().zip(values).for_each(|(counter, value)| counter.raise_to(value));

@@ -35,15 +35,15 @@ const AHEAD: u64 = 240_000;
 const WRITE_EVERY_MS: u64 = 10_000;
 
 /// The file is written again if time or revisions have moved ahead of it by more than this, in ms.
-const LEAP_MS: u64 = 10;
+const DRIFT_MS_MAX: u64 = 10;
 
-/// The resolution of the machine's uptime plus [`LEAP_MS`].
+/// The resolution of the machine's uptime plus [`DRIFT_MS_MAX`].
 const UPTIME_STEP_MS: u64 = 20;
 
 /// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct ClockRecord {
-    /// The time shown to clients when the file was written.
+    /// The time served to clients when the file was written.
     unix_ms: u64,
     /// The highest revision when the file was written, plus [`AHEAD`].
     revisions_to: u64,
@@ -59,9 +59,9 @@ impl ClockRecord {
         self.revisions_to.saturating_sub(AHEAD)
     }
 
-    /// The highest time and revision that the last run may have shown. If the machine has not been
-    /// restarted since, its uptime says how long ago the file was written.
-    fn before(&self, now: &Uptime) -> EarlierRuns {
+    /// The highest time and revision that the last run may have served. If the machine has not
+    /// rebooted since, its uptime gives the age of the file.
+    fn earlier_runs(&self, now: &Uptime) -> EarlierRuns {
         let is_same = !now.machine_start.is_empty() && now.machine_start == self.machine_start;
         let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same);
         let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_STEP_MS);
@@ -112,13 +112,13 @@ fn read(path: &Path) -> Result<Option<ClockRecord>, String> {
 #[derive(Debug)]
 pub struct ClockThread {
     pub epoch: Epoch,
-    ending: Option<SyncSender<()>>,
+    stop_sender: Option<SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Drop for ClockThread {
     fn drop(&mut self) {
-        self.ending.take();
+        self.stop_sender.take();
         // The thread has no result.
         let _ = self.thread.take().map(JoinHandle::join);
     }
@@ -129,25 +129,26 @@ impl Drop for ClockThread {
 /// is not followed after the start.
 pub fn start(data: &Path) -> ClockThread {
     let path = data.join(FILE);
-    let record = read(&path).unwrap_or_else(|why| {
-        let shown = path.display();
+    let record = read(&path).unwrap_or_else(|reason| {
+        let display = path.display();
         tracing::warn!(
             target: "nacre::clock",
-            path = %shown,
-            error = %why,
+            path = %display,
+            error = %reason,
             "failed to read the clock file; if the system clock was set back since the last run, \
              clients may ignore instance lists until it catches up"
         );
         None
     });
-    let epoch = Epoch::after(record.map(|mark| mark.before(&Uptime::now())).unwrap_or_default());
+    let epoch =
+        Epoch::after(record.map(|saved| saved.earlier_runs(&Uptime::now())).unwrap_or_default());
     let mut clock_sync = ClockSync::new(epoch);
     let mut file = ClockFile::new(path, epoch);
     // Write the file before any time is shown to clients.
     check_clock(&mut clock_sync, &mut file);
-    let (ending, ended) = sync_channel(0);
+    let (stop_sender, stop_receiver) = sync_channel(0);
     let body = move || {
-        while ended.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        while stop_receiver.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             check_clock(&mut clock_sync, &mut file);
         }
         file.write(epoch.unix_ms());
@@ -160,13 +161,13 @@ pub fn start(data: &Path) -> ClockThread {
             "failed to start the clock thread; changes of the system clock are ignored"
         );
     });
-    ClockThread { epoch, ending: Some(ending), thread: thread.ok() }
+    ClockThread { epoch, stop_sender: Some(stop_sender), thread: thread.ok() }
 }
 
 fn check_clock(clock_sync: &mut ClockSync, file: &mut ClockFile) {
     // If the clock was set forwards, write the new time to the file before clients see it.
-    let moved = clock_sync.sync(|unix_ms| file.write_if_due(unix_ms));
-    match moved {
+    let step = clock_sync.sync(|unix_ms| file.write_if_due(unix_ms));
+    match step {
         ClockStep::None => {}
         ClockStep::Forwards(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
             target: "nacre::clock",
@@ -194,7 +195,7 @@ fn check_clock(clock_sync: &mut ClockSync, file: &mut ClockFile) {
 struct ClockFile {
     path: PathBuf,
     epoch: Epoch,
-    mark: ClockRecord,
+    record: ClockRecord,
     /// When the file was written, in ms since the start of the process.
     written_ms: u64,
     has_failed: bool,
@@ -202,16 +203,16 @@ struct ClockFile {
 
 impl ClockFile {
     fn new(path: PathBuf, epoch: Epoch) -> Self {
-        Self { path, epoch, mark: ClockRecord::default(), written_ms: 0, has_failed: false }
+        Self { path, epoch, record: ClockRecord::default(), written_ms: 0, has_failed: false }
     }
 
     /// Writes the file if it does not cover `unix_ms` and the next revisions.
     fn write_if_due(&mut self, unix_ms: u64) {
         let age_ms = self.elapsed_ms() - self.written_ms;
-        let leaps = |value: u64, written: u64| value > written + age_ms + LEAP_MS;
+        let leaps = |value: u64, written: u64| value > written + age_ms + DRIFT_MS_MAX;
         if age_ms >= WRITE_EVERY_MS
-            || leaps(unix_ms, self.mark.unix_ms)
-            || leaps(self.epoch.revision(), self.mark.revision())
+            || leaps(unix_ms, self.record.unix_ms)
+            || leaps(self.epoch.revision(), self.record.revision())
         {
             self.write(unix_ms);
         }
@@ -225,12 +226,12 @@ impl ClockFile {
         let Uptime { machine_start, ms } = Uptime::now();
         let revisions_to = self.epoch.revision().max(unix_ms) + AHEAD;
         let valid_ms = Some(WRITE_EVERY_MS + 2 * CHECK_INTERVAL.as_millis() as u64);
-        let mark = ClockRecord { unix_ms, revisions_to, machine_start, uptime_ms: ms, valid_ms };
+        let record = ClockRecord { unix_ms, revisions_to, machine_start, uptime_ms: ms, valid_ms };
         let written_ms = self.elapsed_ms();
-        match replace(&self.path, &mark) {
+        match replace(&self.path, &record) {
             Ok(()) => {
                 self.written_ms = written_ms;
-                (self.mark, self.has_failed) = (mark, false);
+                (self.record, self.has_failed) = (record, false);
             }
             Err(error) if !std::mem::replace(&mut self.has_failed, true) => tracing::warn!(
                 target: "nacre::clock",
@@ -245,15 +246,15 @@ impl ClockFile {
 }
 
 /// Overwrites the file in place, durably.
-fn replace(path: &Path, mark: &ClockRecord) -> io::Result<()> {
+fn replace(path: &Path, record: &ClockRecord) -> io::Result<()> {
     let is_new = !path.try_exists()?;
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
-    let text = format!("{:<WIDTH$}\n", serde_json::to_string(mark)?);
+    let text = format!("{:<WIDTH$}\n", serde_json::to_string(record)?);
     file.write_all_at(text.as_bytes(), 0)?;
     file.sync_data()?;
     match path.parent().filter(|_| is_new) {
-        Some(folder) => File::open(folder)?.sync_all(),
+        Some(dir) => File::open(dir)?.sync_all(),
         None => Ok(()),
     }
 }
@@ -273,7 +274,7 @@ mod tests {
             Self(path)
         }
 
-        fn mark(&self) -> ClockRecord {
+        fn record(&self) -> ClockRecord {
             read(&self.0.join(FILE)).unwrap().unwrap()
         }
     }
@@ -289,15 +290,15 @@ mod tests {
         let scratch = Scratch::new("above");
         let first = start(&scratch.0);
         assert_eq!(first.epoch.revisions_above(), 0);
-        let shown = first.epoch.unix_ms();
-        first.epoch.record_revision(shown + 90_000);
+        let served_ms = first.epoch.unix_ms();
+        first.epoch.record_revision(served_ms + 90_000);
         drop(first);
-        let ended = scratch.mark();
+        let ended = scratch.record();
         // As if the run had been an hour ahead of the system clock.
         let ahead = ClockRecord { unix_ms: ended.unix_ms + 3_600_000, ..ended };
         replace(&scratch.0.join(FILE), &ahead).unwrap();
         let second = start(&scratch.0);
-        assert!(second.epoch.revisions_above() >= shown + 90_000);
+        assert!(second.epoch.revisions_above() >= served_ms + 90_000);
         assert!(second.epoch.unix_ms() < ahead.unix_ms);
         assert!(second.epoch.behind_ms() > 3_000_000);
     }
@@ -312,13 +313,13 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_covers_the_time_for_which_the_last_run_may_have_lasted() {
+    fn revision_floor_covers_the_longest_possible_last_run() {
         // As written by 0.1.0b and 0.1.0c.
         let text =
             r#"{"unix_ms":1000000,"revisions_to":1740000,"machine_start":"one","uptime_ms":500}"#;
         let old: ClockRecord = serde_json::from_str(text).unwrap();
         let new = ClockRecord { valid_ms: Some(12_000), ..old.clone() };
-        for (mark, boot, ms, unix_ms, revision) in [
+        for (record, boot, ms, unix_ms, revision) in [
             (&old, "one", 60_480, 1_060_000, 1_560_000),
             (&new, "one", 60_480, 1_060_000, 1_560_000),
             (&new, "one", 900_480, 1_900_000, 1_740_000),
@@ -327,10 +328,14 @@ mod tests {
             (&old, "another", 60_480, 1_000_000, 1_740_000),
         ] {
             let now = Uptime { machine_start: boot.to_owned(), ms };
-            assert_eq!(mark.before(&now), EarlierRuns { unix_ms, revision }, "{mark:?} {now:?}");
+            assert_eq!(
+                record.earlier_runs(&now),
+                EarlierRuns { unix_ms, revision },
+                "{record:?} {now:?}"
+            );
         }
         let unknown = ClockRecord { machine_start: String::new(), uptime_ms: 0, ..new };
-        assert_eq!(unknown.before(&Uptime::default()).revision, 1_512_000);
+        assert_eq!(unknown.earlier_runs(&Uptime::default()).revision, 1_512_000);
     }
 
     #[test]
@@ -339,7 +344,7 @@ mod tests {
         for text in ["", "no mark", "{\"unix_ms\":7}"] {
             fs::write(scratch.0.join(FILE), text).unwrap();
             drop(start(&scratch.0));
-            assert!(scratch.mark().unix_ms > 1_600_000_000_000, "{text}");
+            assert!(scratch.record().unix_ms > 1_600_000_000_000, "{text}");
         }
         // A file that cannot be written does not stop the start either.
         fs::remove_file(scratch.0.join(FILE)).unwrap();

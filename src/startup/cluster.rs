@@ -2,7 +2,7 @@
 
 use crate::settings::ClusterSettings;
 use crate::startup::consistency::Halt;
-use crate::startup::remembered::REDO_WINDOW;
+use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
 use nacre_node::cluster::bootstrap::list_checksum;
@@ -11,7 +11,7 @@ use nacre_node::cluster::hello::LocalNode;
 use nacre_node::cluster::links::Service;
 use nacre_node::cluster::port::{Handler, InboundPeer, PeerPort, ResponseFuture};
 use nacre_node::cluster::probe::{Observations, Prober};
-use nacre_node::cluster::survey::Survey;
+use nacre_node::cluster::survey::ClusterSurvey;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::cluster::{CoreLinks, CurrentSecret, Distro, Links};
 use nacre_node::reactor::replica::Replica;
@@ -63,11 +63,12 @@ pub struct Node {
     pub port: Rc<PeerPort>,
     pub prober: Rc<Prober>,
     pub distro: Rc<Distro>,
-    /// It is a voter and has caught up.
+    /// This node is a voter and has caught up.
     pub is_member: Cell<bool>,
-    /// It lists the instances of its last run, and their clients have not had time to reconnect.
+    /// This node serves the instances of its last run, and their clients have not had time to
+    /// reconnect.
     pub awaits_clients: Cell<bool>,
-    /// The error of its last join request.
+    /// The error of the last join request.
     pub join_error: RefCell<Option<JoinError>>,
     /// Updated by the monitor.
     pub assessment: RefCell<Rc<Assessment>>,
@@ -123,7 +124,7 @@ impl Handler for Dispatcher {
 
 impl Node {
     /// # Errors
-    /// The system has no random numbers.
+    /// The system's random number generator fails.
     pub fn new(
         settings: &ClusterSettings,
         shared: ClusterContext,
@@ -133,13 +134,13 @@ impl Node {
         let me = Rc::new(LocalNode {
             address: settings.address.clone(),
             incarnation: u64::from_le_bytes(random()?),
-            list: list_checksum(&settings.members),
+            list_checksum: list_checksum(&settings.members),
             identity: Cell::new(None),
             clients: Cell::new(0),
-            serves: Cell::new(false),
+            is_serving: Cell::new(false),
             cluster_version: Cell::new(1),
             view: RefCell::default(),
-            settles: now() + REDO_WINDOW,
+            settles_at: now() + REDO_WINDOW,
         });
         let secret = CurrentSecret::new(settings.secret.clone());
         let links = Links::new(me.clone(), secret.clone());
@@ -197,8 +198,12 @@ impl Node {
         self.assessment.borrow().clone()
     }
 
-    pub fn survey<'a>(&'a self, status: &'a Status, observations: &'a Observations) -> Survey<'a> {
-        Survey { status, observations, listed: &self.settings.members }
+    pub fn survey<'a>(
+        &'a self,
+        status: &'a Status,
+        observations: &'a Observations,
+    ) -> ClusterSurvey<'a> {
+        ClusterSurvey { status, observations, listed: &self.settings.members }
     }
 
     /// The addresses of the other members.

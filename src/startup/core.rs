@@ -5,8 +5,8 @@ use nacre_auth::{Authenticator, Policy, worker};
 use nacre_node::probe::Prober;
 use nacre_node::reactor::core_state::{CoreHandles, CoreState};
 use nacre_node::reactor::datagram::Datagrams;
-use nacre_node::reactor::held::DeferredCalls;
-use nacre_node::reactor::limits::PUSHES_IN_A_ROW;
+use nacre_node::reactor::deferred::DeferredCalls;
+use nacre_node::reactor::limits::PUSH_BURST_MAX;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::Node;
 use nacre_node::reactor::parker::Parker;
@@ -47,14 +47,11 @@ const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 const EXTRA_SLOTS: u32 = 64;
 
 /// Creates the message queues between this many cores. All exist before any listener does.
-///
-/// # Errors
-/// There is no free descriptor.
 pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
-    let lanes = QueueLimits::for_cores(cores);
+    let limits = QueueLimits::for_cores(cores);
     let sizes = ChannelSizes {
-        requests_max: lanes.request_capacity(),
-        replies_max: lanes.reply_capacity(),
+        requests_max: limits.request_capacity(),
+        replies_max: limits.reply_capacity(),
     };
     let core_wakers = (0..cores)
         .map(|_| Ok(Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?))))
@@ -62,7 +59,6 @@ pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
     Ok(ports(&core_wakers, sizes))
 }
 
-/// What is needed to create a core's reactor.
 pub struct CoreParts {
     pub core: usize,
     /// The configs and other replicated data, as all cores read them.
@@ -81,7 +77,7 @@ pub struct CoreParts {
 /// listens yet.
 ///
 /// # Errors
-/// What the host lacks, and how to solve it.
+/// The host lacks a required feature or resource; the error names the remedy.
 pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, EngineError> {
     let CoreParts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
         parts;
@@ -98,7 +94,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
     let held = DeferredCalls::new(Arc::clone(&core_waker), read_barrier);
     let prober = Prober::new(Arc::clone(&core_waker));
     let task_calls = TaskCalls::new(Arc::clone(&core_waker));
-    let durable = (core + 1 == usize::from(node.cores))
+    let replica = (core + 1 == usize::from(node.cores))
         .then(|| ReplicaHandle::new(core_waker.clone(), tables.clone()));
     let parker = Parker::new(core_waker, epoch, &mut engine)
         .map_err(|source| EngineError::Kernel { what: "wait on the wake-up descriptor", source })?;
@@ -109,13 +105,13 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
         .with_tables(tables.clone());
     let clock = Clock::new(epoch);
     let codec = grpc::Codec::new(grpc_limits(settings));
-    let room = vec![0; usize::from(node.cores)];
+    let capacity = vec![0; usize::from(node.cores)];
     let lanes = QueueLimits::for_cores(usize::from(node.cores));
     let mut core_state = CoreState::new(
         Home(core),
         shard,
         codec,
-        CoreHandles { shard_client, authenticator, held, prober, task_calls },
+        CoreHandles { shard_client, authenticator, deferred: held, prober, task_calls },
         clock,
         metrics,
         node,
@@ -123,22 +119,22 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
     core_state.datagrams = settings.http.first().and_then(|at| Datagrams::open(at.ip()).ok());
     let drain_ms = u64::from(settings.drain_ms);
     let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
-    let locks = durable.clone().map(|durable| LockService::new(durable, epoch, metrics));
+    let locks = replica.clone().map(|replica| LockService::new(replica, epoch, metrics));
     let report = MetricsReporter::default();
     Ok(Reactor {
         engine,
         core_state,
         port,
-        lanes,
+        queue_limits: lanes,
         parker,
         stop,
         drain_ms,
         report,
-        capacity: room,
-        push_budget: PUSHES_IN_A_ROW,
+        capacity,
+        push_budget: PUSH_BURST_MAX,
         stopping_since_ms: None,
         tables,
-        replica: durable,
+        replica,
         locks,
         started: None,
     })
@@ -210,7 +206,6 @@ pub fn probes(settings: &Settings) -> health::Policy {
     }
 }
 
-/// The rules of configs, taken from the settings.
 pub fn config_rules(settings: &Settings) -> config::rules::ConfigSettings {
     let rules = &settings.config;
     config::rules::ConfigSettings {

@@ -33,7 +33,7 @@ pub struct DataDirectory {
 #[derive(Debug, PartialEq, Eq)]
 pub struct DataDirError(pub String);
 
-/// Who opens the directory, which decides the remedy for a permission error.
+/// The kind of process that opens the directory; it determines the remedy for a permission error.
 #[derive(Clone, Copy)]
 enum Opener {
     Node,
@@ -43,12 +43,12 @@ enum Opener {
 
 impl DataDirError {
     fn new(opener: Opener, path: &Path, what: &str, error: &io::Error) -> Self {
-        let shown = path.display();
+        let dir = path.display();
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
         let remedy = match (error.kind(), opener) {
             (io::ErrorKind::PermissionDenied, Opener::Node) => format!(
-                "this process runs as uid {uid}: run `mkdir -p {shown} && chown -R {uid}:{gid} \
-                 {shown}` as root (for a bind mount, on the host directory), set \
+                "this process runs as uid {uid}: run `mkdir -p {dir} && chown -R {uid}:{gid} \
+                 {dir}` as root (for a bind mount, on the host directory), set \
                  securityContext.fsGroup: {gid} in Kubernetes, or "
             ),
             (io::ErrorKind::PermissionDenied, Opener::Tool) => {
@@ -58,7 +58,7 @@ impl DataDirError {
             _ => String::new(),
         };
         Self(format!(
-            "data directory {shown}: {what}: {error}; {remedy}choose another directory with --data"
+            "data directory {dir}: {what}: {error}; {remedy}choose another directory with --data"
         ))
     }
 }
@@ -126,7 +126,6 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// The absolute path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -175,8 +174,8 @@ fn in_use(path: &Path, lock: &File) -> String {
         Some(pid) => format!("process {pid}"),
         None => "another process".to_owned(),
     };
-    let shown = path.display();
-    format!("data directory {shown}: in use by {holder}; stop it, or choose another with --data")
+    let dir = path.display();
+    format!("data directory {dir}: in use by {holder}; stop it, or choose another with --data")
 }
 
 #[cfg(test)]
@@ -212,9 +211,9 @@ mod tests {
         assert_eq!(mode & 0o777, DIRECTORY_MODE);
         assert!(held.path().is_absolute());
         // flock applies to the open file, so a second open in the same process conflicts as well.
-        let DataDirError(refusal) = DataDirectory::open(&path).unwrap_err();
+        let DataDirError(message) = DataDirectory::open(&path).unwrap_err();
         let own = format!("in use by process {};", std::process::id());
-        assert!(refusal.contains(&own), "{refusal}");
+        assert!(message.contains(&own), "{message}");
         drop(held);
         assert!(!DataDirectory::open(&path).unwrap().was_killed());
         // A killed process releases the lock, but its id stays in the file.
@@ -231,8 +230,8 @@ mod tests {
             std::fs::write(scratch.0.join(LOCK_FILE), stale).unwrap();
             let held = DataDirectory::open(&scratch.0).unwrap();
             assert_eq!(read().trim_end(), std::process::id().to_string());
-            let DataDirError(refusal) = DataDirectory::open(&scratch.0).unwrap_err();
-            assert!(refusal.contains(&format!("process {};", std::process::id())), "{refusal}");
+            let DataDirError(message) = DataDirectory::open(&scratch.0).unwrap_err();
+            assert!(message.contains(&format!("process {};", std::process::id())), "{message}");
             drop(held);
         }
         assert_eq!(read().len(), HOLDER_WIDTH + 1, "a start writes over what is there");
@@ -254,8 +253,8 @@ mod tests {
         let scratch = Scratch::new("file");
         let path = scratch.0.join("data");
         std::fs::write(&path, "").unwrap();
-        let DataDirError(refusal) = DataDirectory::open(&path).unwrap_err();
-        assert!(refusal.contains("cannot be created"), "{refusal}");
-        assert!(refusal.contains("--data"), "{refusal}");
+        let DataDirError(message) = DataDirectory::open(&path).unwrap_err();
+        assert!(message.contains("cannot be created"), "{message}");
+        assert!(message.contains("--data"), "{message}");
     }
 }

@@ -2,11 +2,11 @@
 //! the key service rotates its key.
 
 use crate::settings::Settings;
-use crate::startup::remembered;
+use crate::startup::saved_instances;
 use nacre_api::local_admin::reset;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::metrics::MetricsConfig;
-use nacre_node::telemetry::tally::{MetricSource, SharedCounter};
+use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor::now;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
@@ -43,9 +43,9 @@ pub struct KeyCheckMetrics {
 impl KeyCheckMetrics {
     fn new() -> Self {
         const HELP: &str = "Checks of the data key with the key service, by outcome";
-        let tally =
+        let counter =
             |outcome| SharedCounter::new("nacre_data_key_checks", HELP, [("outcome", outcome)]);
-        Self { same: tally("same"), renewed: tally("renewed"), failed: tally("failed") }
+        Self { same: counter("same"), renewed: counter("renewed"), failed: counter("failed") }
     }
 }
 
@@ -60,16 +60,14 @@ impl MetricSource for KeyCheckMetrics {
 pub struct DataKey(Option<(DataKeyStore, SyncSender<()>, Arc<KeyCheckMetrics>)>);
 
 impl DataKey {
-    pub fn vault(&self) -> Option<&DataKeyStore> {
+    pub fn key_store(&self) -> Option<&DataKeyStore> {
         self.0.as_ref().map(|(vault, ..)| vault)
     }
 
-    /// The cipher for small files.
     pub fn file_cipher(&self) -> SmallFileCipher {
-        SmallFileCipher::new(self.vault().map(|vault| vault.key.clone()))
+        SmallFileCipher::new(self.key_store().map(|vault| vault.key.clone()))
     }
 
-    /// Adds its counters to the metrics.
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
         match &self.0 {
             Some((_, _, checks)) => config.with_source(checks.clone()),
@@ -86,7 +84,7 @@ impl DataKey {
 pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalError> {
     let dir = settings.data.join(raft::DIR);
     let failed = |error: io::Error| FatalError::new(exit::DATA, format!("encrypted data: {error}"));
-    let vault = match (Envelope::read(&dir).map_err(failed)?, &settings.kms) {
+    let key_store = match (Envelope::read(&dir).map_err(failed)?, &settings.kms) {
         (None, None) if reset::needs_key(&settings.data) => {
             let reason = "a reset could not read the node's key service; set nacre.data.kms";
             return Err(failed(io::Error::other(reason)));
@@ -98,19 +96,19 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
             retry(signals, || kms.open_key(envelope.clone())).map_err(failed)?
         }
         (None, Some(kms)) => {
-            let vault = retry(signals, || kms.create_key()).map_err(failed)?;
-            enable_encryption(&dir, &vault).map_err(failed)?;
-            vault
+            let key_store = retry(signals, || kms.create_key()).map_err(failed)?;
+            enable_encryption(&dir, &key_store).map_err(failed)?;
+            key_store
         }
     };
     remove_staging(&dir).map_err(failed)?;
-    let cipher = SmallFileCipher::new(Some(vault.key.clone()));
+    let cipher = SmallFileCipher::new(Some(key_store.key.clone()));
     for name in SECRETS {
         encrypt_file(&settings.data, name, &cipher).map_err(failed)?;
     }
-    remembered::encrypt(&settings.data, &cipher).map_err(failed)?;
-    let (running, checks) = watch(&vault, &dir).map_err(failed)?;
-    Ok(DataKey(Some((vault, running, checks))))
+    saved_instances::encrypt(&settings.data, &cipher).map_err(failed)?;
+    let (running, checks) = watch(&key_store, &dir).map_err(failed)?;
+    Ok(DataKey(Some((key_store, running, checks))))
 }
 
 /// Retries a call to the key service until it succeeds or times out.
@@ -122,7 +120,7 @@ fn retry(
     let mut was_logged = false;
     loop {
         let error = match call() {
-            Ok(vault) => return Ok(vault),
+            Ok(key_store) => return Ok(key_store),
             Err(error) => error,
         };
         if now() - started_at >= STARTUP_TIMEOUT || signals.is_pending() {
@@ -139,17 +137,17 @@ fn retry(
     }
 }
 
-fn enable_encryption(dir: &Path, vault: &DataKeyStore) -> io::Result<()> {
+fn enable_encryption(dir: &Path, key_store: &DataKeyStore) -> io::Result<()> {
     if !raft::is_new(dir) {
         tracing::info!(
             target: "nacre::start",
             path = %dir.display(),
             "encrypting the data directory"
         );
-        return encrypt(dir, &store::FILES, vault);
+        return encrypt(dir, &store::FILES, key_store);
     }
     raft::Directory::new(dir)?;
-    vault.envelope.write(dir)
+    key_store.envelope.write(dir)
 }
 
 fn encrypt_file(data: &Path, name: &str, cipher: &SmallFileCipher) -> io::Result<()> {
@@ -164,15 +162,15 @@ fn encrypt_file(data: &Path, name: &str, cipher: &SmallFileCipher) -> io::Result
 
 /// Watches the key service until the sender is dropped.
 fn watch(
-    vault: &DataKeyStore,
-    folder: &Path,
+    key_store: &DataKeyStore,
+    dir: &Path,
 ) -> io::Result<(SyncSender<()>, Arc<KeyCheckMetrics>)> {
     let (running, ended) = sync_channel(1);
     let checks = Arc::new(KeyCheckMetrics::new());
     let mut watcher = KeyWatcher {
-        kms: Kms::new(vault.envelope.kms.clone()),
-        dir: folder.to_owned(),
-        vault: vault.clone(),
+        kms: Kms::new(key_store.envelope.kms.clone()),
+        dir: dir.to_owned(),
+        key_store: key_store.clone(),
         checks: checks.clone(),
         last_error: None,
     };
@@ -191,7 +189,7 @@ fn watch(
 struct KeyWatcher {
     kms: Kms,
     dir: PathBuf,
-    vault: DataKeyStore,
+    key_store: DataKeyStore,
     checks: Arc<KeyCheckMetrics>,
     /// The error of the last check, so that each one is logged once.
     last_error: Option<String>,
@@ -226,14 +224,14 @@ impl KeyWatcher {
     /// changed.
     fn renew(&mut self) -> io::Result<bool> {
         let key_id = self.kms.key_id()?;
-        if key_id == self.vault.envelope.key_id {
+        if key_id == self.key_store.envelope.key_id {
             return Ok(false);
         }
-        let renewed = self.kms.rewrap_key(&self.vault)?;
+        let renewed = self.kms.rewrap_key(&self.key_store)?;
         renewed.envelope.write(&self.dir)?;
         let key_id = &renewed.envelope.key_id;
         tracing::info!(target: "nacre::start", %key_id, "re-encrypted the data key");
-        self.vault = renewed;
+        self.key_store = renewed;
         Ok(true)
     }
 }

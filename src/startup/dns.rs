@@ -22,9 +22,9 @@ impl DnsSockets {
         sockets.map(Self).map_err(|error| error.to_string())
     }
 
-    pub fn serve(self, turn: &Reactor, shared: &NodeContext) {
+    pub fn serve(self, reactor: &Reactor, shared: &NodeContext) {
         let Some(settings) = shared.settings.dns.clone() else { return };
-        let (core, time) = (&turn.core_state, (shared.epoch, shared.redo.clone()));
+        let (core, time) = (&reactor.core_state, (shared.epoch, shared.redo.clone()));
         let dns =
             nacre_dns::Dns::new(settings, core.shard_client.clone(), time, core.metrics.clone());
         self.0.serve(dns.with_readiness(shared.readiness.clone()).into());

@@ -4,7 +4,7 @@ use crate::settings::{DatabaseSettings, Settings};
 use crate::startup::cluster::Node;
 use crate::startup::data_key::DataKey;
 use crate::startup::join::{self, unless_stopped};
-use crate::startup::remembered::SavedInstances;
+use crate::startup::saved_instances::SavedInstances;
 use nacre_api::local_admin::reset;
 use nacre_api::local_admin::{database_marker, restore};
 use nacre_auth::Policy;
@@ -18,7 +18,7 @@ use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::distro::peers::InstanceSync;
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::history::SWEPT_MAX;
+use nacre_shards::durable::history::SWEEP_ROWS_MAX;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::sealed::files;
@@ -78,18 +78,16 @@ pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
 
 /// Starts the threads. Call it on the main thread before the cores start, because a thread inherits
 /// the CPU affinity of its creator.
-///
-/// # Errors
-/// The directory or a thread cannot be created.
 pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
-    let folder = settings.data.join(raft::DIR);
-    raft::files::ballast::adjust(&folder)?;
-    let disk = Disk::start(files(Directory::new(&folder)?, key.vault()))?;
-    let of = settings.database.as_ref().and_then(|of| of.targets.first());
-    database_marker::write(&settings.data, of.map(ToString::to_string).as_deref())?;
-    let start = |of: &DatabaseSettings| {
-        let tenants = nacre_sql::Tenants { both: of.both_names };
-        nacre_sql::start(of.targets.clone(), tenants, of.reads_configs)
+    let dir = settings.data.join(raft::DIR);
+    raft::files::ballast::adjust(&dir)?;
+    let disk = Disk::start(files(Directory::new(&dir)?, key.key_store()))?;
+    let database_ref =
+        settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());
+    database_marker::write(&settings.data, database_ref.map(ToString::to_string).as_deref())?;
+    let start = |database_ref: &DatabaseSettings| {
+        let tenants = nacre_sql::Tenants { both: database_ref.both_names };
+        nacre_sql::start(database_ref.targets.clone(), tenants, database_ref.reads_configs)
     };
     let database = settings.database.as_ref().map(start).transpose()?;
     Ok(Stores { disk, database, cipher: key.file_cipher() })
@@ -97,101 +95,98 @@ pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
 
 /// Opens the group and replays its log. Readers see the state when this returns. Call it on the
 /// Raft core.
-///
-/// # Errors
-/// What is wrong with the files, as a sentence.
 pub async fn open(
-    Stores { disk, database, cipher: texts }: Stores,
+    Stores { disk, database, cipher: file_cipher }: Stores,
     settings: &Settings,
     policy: &Arc<Policy>,
-    durable: &Rc<ReplicaHandle>,
-    (cluster, remembered, stop): (Option<Rc<Node>>, SavedInstances, &Stop),
+    replica: &Rc<ReplicaHandle>,
+    (cluster, saved, stop): (Option<Rc<Node>>, SavedInstances, &Stop),
 ) -> Result<(), StoreError> {
-    let database = database.map(|ends| durable.use_database(ends)).transpose();
+    let database = database.map(|channels| replica.use_database(channels)).transpose();
     let database = database.map_err(|error| StoreError::Rejected(error.to_string()))?;
-    let folder = settings.data.join(raft::DIR);
+    let dir = settings.data.join(raft::DIR);
     let address = settings.grpc.first().or(settings.http.first());
     let mut store = raft::Settings {
         address: address.map(ToString::to_string).unwrap_or_default(),
         reserve_bytes: settings.config.reserve_bytes,
-        memory_limit: durable.tables.budget().limit(),
-        cipher: texts,
+        memory_limit: replica.tables.budget().limit(),
+        cipher: file_cipher,
         ..raft::Settings::default()
     };
     if let Some(node) = &cluster {
-        let of = &node.settings;
-        (store.address, store.admitted) = (of.address.clone(), of.members.clone());
-        (store.transport, store.timing) = (node.links.clone(), of.timing);
-        store.initial_voters = of.bootstrap.initial_voters(of.members.len());
+        let config = &node.settings;
+        (store.address, store.admitted) = (config.address.clone(), config.members.clone());
+        (store.transport, store.timing) = (node.links.clone(), config.timing);
+        store.initial_voters = config.bootstrap.initial_voters(config.members.len());
         store.init_mode = InitMode::Existing;
-        let is_new = raft::is_new(&folder);
+        let is_new = raft::is_new(&dir);
         node.listen(!is_new);
         if is_new {
-            let found = unless_stopped(stop, join::discover(node, &folder)).await;
-            let Some(found) = found else { return Ok(()) };
-            store.init_mode = found.map_err(|error| StoreError::Rejected(error.to_string()))?;
+            let discovered = unless_stopped(stop, join::discover(node, &dir)).await;
+            let Some(discovered) = discovered else { return Ok(()) };
+            store.init_mode =
+                discovered.map_err(|error| StoreError::Rejected(error.to_string()))?;
         }
-    } else if Marker::Joining.is_set(&folder) {
+    } else if Marker::Joining.is_set(&dir) {
         return Err(StoreError::Rejected(UNLISTED.to_owned()));
     }
-    store.dir = folder;
-    let group = durable.open_group(disk, store).await?;
-    durable.set_group(group.clone());
+    store.dir = dir;
+    let group = replica.open_group(disk, store).await?;
+    replica.set_group(group.clone());
     if cluster.is_none() && group.has_others().await? {
         return Err(StoreError::Rejected(UNLISTED.to_owned()));
     }
     // These steps send requests to the other cores, which exit when the node is stopped.
     let loaded = unless_stopped(stop, async {
-        let mut shows_earlier = remembered.load().await;
+        let mut has_restored = saved.load().await;
         if let Some(node) = &cluster
-            && join::join(node, &group, shows_earlier).await? == InstanceSync::Complete
-            && shows_earlier
+            && join::join(node, &group, has_restored).await? == InstanceSync::Complete
+            && has_restored
         {
-            remembered.forget().await;
-            shows_earlier = false;
+            saved.purge_all().await;
+            has_restored = false;
         }
-        Ok::<_, StoreError>(shows_earlier)
+        Ok::<_, StoreError>(has_restored)
     });
-    let Some(shows_earlier) = loaded.await.transpose()? else { return Ok(()) };
-    offer_key(durable, policy).await;
-    if let (Some(database), Some(of)) = (database, &settings.database)
+    let Some(has_restored) = loaded.await.transpose()? else { return Ok(()) };
+    offer_key(replica, policy).await;
+    if let (Some(database), Some(config)) = (database, &settings.database)
         && !database
-            .ready(of.startup_timeout)
+            .ready(config.startup_timeout)
             .await
             .map_err(|error| StoreError::Rejected(error.to_string()))?
     {
         return Ok(());
     }
-    durable.tables.set_ready();
-    executor::spawn(remembered.run(shows_earlier, stop.clone())).detach();
+    replica.tables.set_ready();
+    executor::spawn(saved.run(has_restored, stop.clone())).detach();
     Ok(())
 }
 
 /// If tokens are required and no signing key is configured, stores a random one in the replicated
-/// state, so that clients can log in as soon as the node is ready. Retries while the disk refuses
-/// writes.
-async fn offer_key(durable: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
-    if has_key(durable, policy).await {
+/// state, so that clients can log in as soon as the node is ready. Retries while writes fail.
+async fn offer_key(replica: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
+    if has_key(replica, policy).await {
         return;
     }
-    let (durable, policy) = (durable.clone(), policy.clone());
+    let (replica, policy) = (replica.clone(), policy.clone());
     executor::spawn(async move {
-        while !has_key(&durable, &policy).await {
+        while !has_key(&replica, &policy).await {
             executor::sleep(OFFER_EVERY).await;
         }
     })
     .detach();
 }
 
-async fn has_key(durable: &ReplicaHandle, policy: &Policy) -> bool {
+async fn has_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
     let is_available = || {
-        let all = durable.tables.identities().load();
+        let all = replica.tables.identities().load();
         !policy.is_enabled() || policy.keys.is_configured() || all.signing_key().is_some()
     };
     if is_available() {
         return true;
     }
-    if let Some(group) = durable.group() {
+    if let Some(group) = replica.group() {
         let key = policy.keys.key_to_propose();
         // If another node has stored a key first, that one is used. A rejected write is detected by
         // `is_available`.
@@ -232,7 +227,7 @@ pub async fn sweep(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32
         while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
             tracing::debug!(
                 target: "nacre::boot::durable",
-                max_rows = SWEPT_MAX,
+                max_rows = SWEEP_ROWS_MAX,
                 "deleted expired config history"
             );
         }
@@ -269,8 +264,8 @@ pub async fn bound_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::C
 
 /// Stops the group. Everything acknowledged is on the disk already; its last checkpoint makes the
 /// next start fast.
-pub async fn stop(durable: &ReplicaHandle) {
-    if let Some(group) = durable.group() {
+pub async fn stop(replica: &ReplicaHandle) {
+    if let Some(group) = replica.group() {
         group.stop().await;
     }
 }

@@ -23,9 +23,6 @@ pub struct Webhook(Option<(Arc<Queue>, JoinHandle<()>)>);
 
 impl Webhook {
     /// Starts the thread, if a webhook is configured.
-    ///
-    /// # Errors
-    /// The thread cannot be created.
     pub fn start(settings: &Settings, epoch: Epoch, cipher: SmallFileCipher) -> io::Result<Self> {
         let Some(config) = &settings.plugins.webhook else { return Ok(Self(None)) };
         let queue = Queue::new(config.clone());
@@ -66,7 +63,7 @@ pub fn watch_rules(settings: &Settings, limits: &Arc<RateLimits>) {
     let Some(directory) = &settings.plugins.rules else { return };
     let mut files = RuleFiles::new(directory, Arc::clone(limits));
     files.reload();
-    let follow = async move {
+    let reload_loop = async move {
         loop {
             sleep(RELOAD_INTERVAL).await;
             files = run_blocking(move || {
@@ -76,5 +73,5 @@ pub fn watch_rules(settings: &Settings, limits: &Arc<RateLimits>) {
             .await;
         }
     };
-    spawn(follow).detach();
+    spawn(reload_loop).detach();
 }

@@ -145,12 +145,12 @@ mod tests {
         let step =
             |code: u32, jt: u8, jf: u8, k: u32| libc::sock_filter { code: code as u16, jt, jf, k };
         let equal = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
-        let refuse = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;
+        let deny = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;
         let mut steps = [
             // The first word of seccomp_data is the number of the system call.
             step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
             step(equal, 0, 1, libc::SYS_io_uring_setup as u32),
-            step(libc::BPF_RET | libc::BPF_K, 0, 0, refuse),
+            step(libc::BPF_RET | libc::BPF_K, 0, 0, deny),
             step(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),
         ];
         let program = libc::sock_fprog { len: 4, filter: steps.as_mut_ptr() };
@@ -170,9 +170,8 @@ mod tests {
         };
         let host = std::thread::scope(|scope| scope.spawn(blocked).join().unwrap());
         assert_eq!((host.ring, host.seccomp), (Err(libc::EPERM), true));
-        let wanted = Some(Kind::IoUring);
-        let mut engine =
-            EngineSettings { configured: wanted, kind: Kind::IoUring, fallback_reason: None };
+        let configured = Some(Kind::IoUring);
+        let mut engine = EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None };
         let report = check(&host, 1, &mut engine);
         assert!(report.problems[0].what.contains("seccomp profile"), "{}", report.problems[0]);
     }

@@ -40,7 +40,6 @@ impl fmt::Display for HostProblem {
     }
 }
 
-/// The result of the check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct HostReport {
     /// Problems that prevent startup.
@@ -57,9 +56,9 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
             engine.fallback_reason = epoll_fallback_reason(host, cores);
             engine.kind =
                 if engine.fallback_reason.is_some() { Kind::Epoll } else { Kind::IoUring };
-            report.warnings.extend(engine.fallback_reason.as_ref().map(|why| {
+            report.warnings.extend(engine.fallback_reason.as_ref().map(|reason| {
                 format!(
-                    "using epoll, not io_uring: {why}. All features work, but small requests \
+                    "using epoll, not io_uring: {reason}. All features work, but small requests \
                      cost more CPU (docs/benchmarks.md). Set nacre.engine=io_uring to print the \
                      required host changes, or nacre.engine=epoll to silence this warning"
                 )
@@ -117,9 +116,9 @@ fn problem(what: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
 
 /// Also returns `None` if the version cannot be parsed. The ring probe decides in that case.
 fn check_kernel(host: &Host) -> Option<HostProblem> {
-    let found = version(&host.kernel)?;
+    let current = version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
-    (found < KERNEL_MIN).then(|| {
+    (current < KERNEL_MIN).then(|| {
         problem(
             format!(
                 "Linux {} is too old: io_uring with deferred completions requires {major}.{minor}",
@@ -230,17 +229,17 @@ mod tests {
     fn problems_with(change: impl FnOnce(&mut Host)) -> Vec<HostProblem> {
         let mut host = supported_host();
         change(&mut host);
-        let mut engine = wanted(Some(Kind::IoUring));
+        let mut engine = configured(Some(Kind::IoUring));
         check(&host, 2, &mut engine).problems
     }
 
-    fn wanted(wanted: Option<Kind>) -> EngineSettings {
-        EngineSettings { configured: wanted, kind: Kind::IoUring, fallback_reason: None }
+    fn configured(configured: Option<Kind>) -> EngineSettings {
+        EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None }
     }
 
     #[test]
     fn supported_host_passes() {
-        let mut engine = wanted(None);
+        let mut engine = configured(None);
         assert_eq!(check(&supported_host(), 2, &mut engine), HostReport::default());
         assert_eq!((engine.kind, engine.fallback_reason), (Kind::IoUring, None));
     }
@@ -261,13 +260,13 @@ mod tests {
         for (change, word) in cases {
             let mut host = supported_host();
             change(&mut host);
-            let mut engine = wanted(None);
+            let mut engine = configured(None);
             let report = check(&host, 2, &mut engine);
-            let why = engine.fallback_reason.unwrap_or_default();
-            assert!(engine.kind == Kind::Epoll && why.contains(word), "{word}: {why}");
+            let reason = engine.fallback_reason.unwrap_or_default();
+            assert!(engine.kind == Kind::Epoll && reason.contains(word), "{word}: {reason}");
             assert!(report.problems.is_empty(), "{report:?}");
-            assert!(report.warnings[0].contains(&why), "{report:?}");
-            let mut engine = wanted(Some(Kind::Epoll));
+            assert!(report.warnings[0].contains(&reason), "{report:?}");
+            let mut engine = configured(Some(Kind::Epoll));
             assert_eq!(check(&host, 2, &mut engine), HostReport::default());
         }
     }
@@ -284,19 +283,19 @@ mod tests {
             ("4.18.0-553.el8", false),
             ("unreadable", true),
         ] {
-            let found = problems_with(|host| host.kernel = release.to_owned());
-            assert_eq!(found.is_empty(), enough, "{release}: {found:?}");
+            let problems = problems_with(|host| host.kernel = release.to_owned());
+            assert_eq!(problems.is_empty(), enough, "{release}: {problems:?}");
         }
     }
 
     #[test]
     fn old_kernel_is_reported_once() {
-        let found = problems_with(|host| {
+        let problems = problems_with(|host| {
             host.kernel = "5.10.0".to_owned();
             host.ring = Err(libc::EINVAL);
         });
-        assert_eq!(found.len(), 1);
-        assert!(found[0].what.contains("5.10.0 is too old"));
+        assert_eq!(problems.len(), 1);
+        assert!(problems[0].what.contains("5.10.0 is too old"));
     }
 
     #[test]
@@ -313,14 +312,14 @@ mod tests {
             (libc::EMFILE, Some(0), false, "file descriptor", "LimitNOFILE"),
             (libc::EIO, Some(0), false, "io_uring_setup failed", "dmesg"),
         ] {
-            let found = problems_with(|host| {
+            let problems = problems_with(|host| {
                 host.ring = Err(errno);
                 host.io_uring_disabled = disabled;
                 host.seccomp = seccomp;
             });
-            assert_eq!(found.len(), 1, "{errno}");
-            assert!(found[0].what.contains(what), "{errno}: {}", found[0]);
-            assert!(found[0].remedy.contains(remedy), "{errno}: {}", found[0]);
+            assert_eq!(problems.len(), 1, "{errno}");
+            assert!(problems[0].what.contains(what), "{errno}: {}", problems[0]);
+            assert!(problems[0].remedy.contains(remedy), "{errno}: {}", problems[0]);
         }
     }
 
@@ -336,18 +335,18 @@ mod tests {
             (u64::MAX, 128, false, true),
         ] {
             let host = Host { memlock_bytes: bytes, ipc_lock, ..supported_host() };
-            let found = check(&host, cores, &mut wanted(Some(Kind::IoUring))).problems;
-            assert_eq!(found.is_empty(), enough, "{bytes} bytes, {cores} cores, {ipc_lock}");
+            let problems = check(&host, cores, &mut configured(Some(Kind::IoUring))).problems;
+            assert_eq!(problems.is_empty(), enough, "{bytes} bytes, {cores} cores, {ipc_lock}");
         }
     }
 
     #[test]
     fn checks_open_files_limit() {
-        let found = problems_with(|host| host.nofile = NOFILE_MIN - 1);
-        assert!(found[0].what.contains("limit is 255"), "{}", found[0]);
+        let problems = problems_with(|host| host.nofile = NOFILE_MIN - 1);
+        assert!(problems[0].what.contains("limit is 255"), "{}", problems[0]);
         assert!(problems_with(|host| host.nofile = NOFILE_MIN).is_empty());
         let mut host = supported_host();
         host.nofile = NOFILE_RECOMMENDED - 1;
-        assert_eq!(check(&host, 2, &mut wanted(None)).warnings.len(), 1);
+        assert_eq!(check(&host, 2, &mut configured(None)).warnings.len(), 1);
     }
 }

@@ -3,13 +3,13 @@
 
 use crate::startup::cluster::Node;
 use crate::startup::monitor::Monitor;
-use crate::startup::remembered::REDO_WINDOW;
+use crate::startup::saved_instances::REDO_WINDOW;
 use futures_lite::future;
 use nacre_node::cluster::bootstrap::{Candidate, Decision};
 use nacre_node::cluster::hello::Hello;
-use nacre_node::cluster::limits::{BOOTSTRAP_DELAY, WARN_EVERY};
+use nacre_node::cluster::limits::{BOOTSTRAP_DELAY, WARN_INTERVAL};
 use nacre_node::cluster::probe::Outcome;
-use nacre_node::cluster::survey::{HistoryConflict, Survey};
+use nacre_node::cluster::survey::{ClusterSurvey, HistoryConflict};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
 use nacre_runtime::executor::{now, sleep};
@@ -31,8 +31,8 @@ use std::time::{Duration, Instant};
 /// partition it waits for the retention time, because the quorum can serve its clients better.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long it waits for a responding member to connect: twice the time for which DNS caches in
-/// Kubernetes keep a pod's old address.
+/// How long a restarted member waits for a responding member to connect: twice the time for which
+/// DNS caches in Kubernetes keep a pod's old address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polling interval of each step.
@@ -57,7 +57,7 @@ impl<'a> Progress<'a> {
 
     async fn wait(&mut self, reason: impl Display) {
         if now() >= self.warn_at {
-            self.warn_at = now() + WARN_EVERY;
+            self.warn_at = now() + WARN_INTERVAL;
             tracing::warn!(target: "nacre::cluster::founding", %reason, "not ready yet");
         }
         self.node.shared.members.set_alert("startup", Some(reason.to_string()));
@@ -144,7 +144,7 @@ pub async fn join(
     catch_up(node, group).await?;
     node.distro.start(group.identity().node, node.shared.stop.clone());
     let others = node.others(&group.status());
-    node.distro.send_to(&others);
+    node.distro.set_peers(&others);
     node.is_member.set(true);
     let (status, observations) = (group.status(), node.prober.observations());
     let cluster = node.survey(&status, &observations);
@@ -203,9 +203,9 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         let (status, observations) = (group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
         let others = cluster.same_cluster().filter_map(|hello| {
-            Some((hello.identity?.node, hello.address.clone())).filter(|of| of.0 != status.node)
+            Some((hello.identity?.node, hello.address.clone())).filter(|peer| peer.0 != status.node)
         });
-        let error = match cluster.original(&node.me) {
+        let error = match cluster.original_address(&node.me) {
             Some(address) => Some(JoinError::Duplicate(address.to_owned())),
             None => group.join(&others.collect::<Vec<_>>()).await.err(),
         };
@@ -274,7 +274,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
 /// Why a voter may not serve yet. `target`: the commit index when it first had a leader.
 fn not_ready_reason(
     node: &Node,
-    cluster: &Survey<'_>,
+    cluster: &ClusterSurvey<'_>,
     target: Option<u64>,
     waited: Duration,
 ) -> Option<String> {
@@ -309,27 +309,29 @@ fn not_ready_reason(
 /// Waits until this node has the ephemeral instances of the others. Clients that connected earlier
 /// would receive incomplete lists.
 async fn take_over(node: &Node) -> InstanceSync {
-    let (began, mut progress) = (now(), Progress::new(node));
+    let (started_at, mut progress) = (now(), Progress::new(node));
     let instances = loop {
         // After a restart of all nodes, the instances of the last run are not replicated. A node
         // without its own copy waits until their clients have registered with the others.
         let observations = node.prober.observations();
         let mut hellos = observations.values().filter_map(|seen| seen.hello());
         let is_early = !node.awaits_clients.get()
-            && now() < began + REDO_WINDOW * 2
+            && now() < started_at + REDO_WINDOW * 2
             && hellos.any(|hello| hello.view.awaits_clients && !node.me.is_foreign(hello));
         if let Some(instances) =
-            node.distro.initial_sync_result(now() - began).filter(|_| !is_early)
+            node.distro.initial_sync_result(now() - started_at).filter(|_| !is_early)
         {
             break instances;
         }
         progress.wait("waiting for the ephemeral instances of the other members").await;
     };
-    if instances == InstanceSync::Partial && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
+    if instances == InstanceSync::Partial
+        && now() >= started_at + Duration::from_millis(TAKE_OVER_MS)
+    {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
-    node.distro.serve(instances);
-    node.me.serves.set(true);
+    node.distro.set_serving(instances);
+    node.me.is_serving.set(true);
     // The next assessment decides whether this node is ready.
     let previous = node.assessment();
     while Rc::ptr_eq(&previous, &node.assessment()) {

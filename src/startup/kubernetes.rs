@@ -19,9 +19,6 @@ pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::Co
 #[cfg(feature = "kubernetes")]
 impl Kubernetes {
     /// Call it on the main thread before the cores start.
-    ///
-    /// # Errors
-    /// A thread cannot be created.
     pub fn start(
         settings: &Settings,
         tables: &Arc<Tables>,
@@ -39,7 +36,6 @@ impl Kubernetes {
         Ok(Self(Some(nacre_kubernetes::start(config, &context)?)))
     }
 
-    /// Adds the counters to the metrics.
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
         self.0.iter().fold(config, |config, sync| config.with_source(sync.counts.clone()))
     }
@@ -50,9 +46,6 @@ impl Kubernetes {
     }
 
     /// Call it on the Raft core.
-    ///
-    /// # Errors
-    /// The open-files limit is reached.
     pub fn serve(
         self,
         replica: &Rc<ReplicaHandle>,

@@ -4,7 +4,7 @@
 //! same user join and receive half of the clients. A [`Reservation`] prevents that. All listeners
 //! have SO_REUSEADDR, so that connections in TIME_WAIT do not block a restart.
 
-use nacre_runtime::engine::listen::{bind, set, socket};
+use nacre_runtime::engine::listen::{bind, set_option, socket};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
@@ -18,9 +18,6 @@ const BACKLOG: i32 = 1_024;
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Opens a listener on a reserved address. Call it once for each core that accepts.
-///
-/// # Errors
-/// As `bind(2)`.
 pub fn open(address: SocketAddr) -> io::Result<TcpListener> {
     let listener = bind_shared(address)?;
     rustix::net::listen(&listener, BACKLOG)?;
@@ -29,7 +26,7 @@ pub fn open(address: SocketAddr) -> io::Result<TcpListener> {
 
 fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
     let shared = socket(address)?;
-    set(&shared, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
+    set_option(&shared, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
     bind(&shared, address)?;
     Ok(shared)
 }
@@ -46,9 +43,6 @@ pub struct Reservation {
 
 impl Reservation {
     /// Reserves an address. While it is in use, retries for at most `timeout`.
-    ///
-    /// # Errors
-    /// As `bind(2)`.
     pub fn acquire(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
         let mut waited = Duration::ZERO;
         loop {
@@ -62,20 +56,23 @@ impl Reservation {
         }
     }
 
-    /// The kernel lets `exclusive` listen only if there is no other listener and no reservation.
-    /// It stays open until the reservation is in force, so a competitor always meets one of them.
+    /// The kernel lets `exclusive` listen only if there is no other listener and no reservation. It
+    /// stays open until the reservation takes effect, so a competing process always conflicts with
+    /// one of them.
     fn try_acquire(address: SocketAddr) -> io::Result<Self> {
         let reserved = bind_shared(address)?;
         let exclusive = socket(address)?;
         // Drops connection attempts, so that no client takes this listener for a ready node.
         // Sandboxes with their own network stack may lack the option.
         let _ = match address {
-            SocketAddr::V4(_) => set(&exclusive, libc::IPPROTO_IP, libc::IP_MINTTL, 255),
-            SocketAddr::V6(_) => set(&exclusive, libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT, 255),
+            SocketAddr::V4(_) => set_option(&exclusive, libc::IPPROTO_IP, libc::IP_MINTTL, 255),
+            SocketAddr::V6(_) => {
+                set_option(&exclusive, libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT, 255)
+            }
         };
         bind(&exclusive, address)?;
         rustix::net::listen(&exclusive, 0)?;
-        set(&reserved, libc::SOL_SOCKET, libc::SO_REUSEADDR, 0)?;
+        set_option(&reserved, libc::SOL_SOCKET, libc::SO_REUSEADDR, 0)?;
         Ok(Self { _socket: reserved })
     }
 }

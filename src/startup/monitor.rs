@@ -3,11 +3,11 @@
 
 use crate::startup::cluster::Node;
 use crate::startup::redirect;
-use nacre_node::cluster::hello::View;
+use nacre_node::cluster::hello::ClusterView;
 use nacre_node::cluster::lag::Lag;
 use nacre_node::cluster::limits::LAG_MAX;
 use nacre_node::cluster::routes;
-use nacre_node::cluster::survey::Survey;
+use nacre_node::cluster::survey::ClusterSurvey;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::CONNECTIONS;
 use nacre_node::telemetry::health::{Impairment, State};
@@ -15,7 +15,7 @@ use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Phase;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::distro::assessment::{Assessment, Inputs};
+use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
 use nacre_shards::distro::retention::Visibility;
 use nacre_shards::message::reset::ServerAddr;
 use nacre_storage::raft::runtime::spawn;
@@ -102,7 +102,7 @@ impl Monitor {
         self.update_leadership(&cluster, &assessment);
         self.update_budget(&cluster);
         // A starting node has not reported its mode yet.
-        let serving = cluster.peers().filter(|hello| hello.serves);
+        let serving = cluster.peers().filter(|hello| hello.is_serving);
         node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster, &assessment);
         self.publish_view(&cluster, &assessment);
@@ -116,12 +116,12 @@ impl Monitor {
         }
     }
 
-    fn assess(&self, cluster: &Survey<'_>) -> Rc<Assessment> {
+    fn assess(&self, cluster: &ClusterSurvey<'_>) -> Rc<Assessment> {
         let node = &self.node;
         let (readiness, previous) = (&node.shared.readiness, node.assessment());
-        let inputs = Inputs {
+        let inputs = AssessmentInputs {
             node: cluster.status.node,
-            serves: node.me.serves.get(),
+            serves: node.me.is_serving.get(),
             is_healthy: readiness.get() != State::Stopping && !readiness.has_stale_store(),
             leader: cluster.leader(),
             voters: &cluster.voters(|member, incarnation| node.distro.inbound(member, incarnation)),
@@ -138,7 +138,7 @@ impl Monitor {
     }
 
     /// Followers that cannot reach the leader cannot write, although they may form a quorum.
-    fn update_leadership(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
+    fn update_leadership(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let better = assessment.better_leader.and_then(|node| cluster.address(node));
         let Some(to) = better.filter(|_| now() >= self.transfer_at) else { return };
         self.transfer_at = now() + TRANSFER_INTERVAL;
@@ -155,7 +155,7 @@ impl Monitor {
         });
     }
 
-    fn update_readiness(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
+    fn update_readiness(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let readiness = &self.node.shared.readiness;
         let (applied, has_leader) =
             (cluster.status.applied.unwrap_or(0), cluster.status.is_current);
@@ -183,9 +183,10 @@ impl Monitor {
         });
     }
 
-    fn update_budget(&mut self, cluster: &Survey<'_>) {
+    fn update_budget(&mut self, cluster: &ClusterSurvey<'_>) {
         let reported = cluster.peers().filter(|hello| hello.view.memory_limit > 0);
-        let limits = reported.filter_map(|of| Some((of.identity?.node, of.view.memory_limit)));
+        let limits =
+            reported.filter_map(|peer| Some((peer.identity?.node, peer.view.memory_limit)));
         self.memory_limits.extend(limits);
         let members = &cluster.status.members;
         self.memory_limits.retain(|node, _| members.iter().any(|(member, ..)| member == node));
@@ -193,7 +194,7 @@ impl Monitor {
         self.node.shared.tables.budget().set_peer_limit(smallest);
     }
 
-    fn raise_alerts(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
+    fn raise_alerts(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let shared = &self.node.shared;
         let is_behind = shared.readiness.has(Impairment::Behind);
         if assessment.has_quorum {
@@ -243,7 +244,7 @@ impl Monitor {
     /// Raises or clears an alert, and logs a change.
     fn set_alert(&self, name: &'static str, alert: Option<String>) {
         // Startup reports what it waits for by itself.
-        let is_logged = self.node.me.serves.get() || name != "quorum";
+        let is_logged = self.node.me.is_serving.get() || name != "quorum";
         match (self.node.shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
             (true, Some(message)) => {
                 tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
@@ -256,10 +257,10 @@ impl Monitor {
     }
 
     /// Updates what this node reports to the others.
-    fn publish_view(&self, cluster: &Survey<'_>, assessment: &Assessment) {
+    fn publish_view(&self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let (node, status) = (&self.node, cluster.status);
         let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);
-        node.me.view.replace(View {
+        node.me.view.replace(ClusterView {
             leader: leader.map(|(_, address, _)| address.clone()),
             is_quorum_lost: status.role == Role::Leader && leader.is_none(),
             is_ready: node.shared.readiness.get() == State::Up,
@@ -270,18 +271,18 @@ impl Monitor {
             memory_limit: node.shared.tables.budget().advertised_limit(),
             function_mode: node.shared.tables.modules().local(),
             report: Some(assessment.report.clone()),
-            ..View::default()
+            ..ClusterView::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
         node.me.clients.set(clients.sum());
     }
 
-    fn publish_members(&mut self, cluster: &Survey<'_>) {
+    fn publish_members(&mut self, cluster: &ClusterSurvey<'_>) {
         let (node, status) = (self.node.clone(), cluster.status);
         let differences = node.distro.differences();
         let mut members = BTreeMap::<&str, Member>::new();
         for (id, address, is_voter) in &status.members {
-            let differ = differences.iter().find(|(at, _)| at == address).and_then(|of| of.1);
+            let differ = differences.iter().find(|(at, _)| at == address).and_then(|entry| entry.1);
             let (member_status, clients) = match cluster.peer(*id) {
                 _ if *id == status.node => (MemberStatus::Local, Some(node.me.clients.get())),
                 // Instances are exchanged only once this node is a member.
@@ -307,7 +308,7 @@ impl Monitor {
         }
         let members: Vec<Member> = members.into_values().collect();
         if node.is_member.get() {
-            node.distro.send_to(&node.others(status));
+            node.distro.set_peers(&node.others(status));
         }
         self.log_changes(&members);
         node.shared.members.set(members);
@@ -317,16 +318,17 @@ impl Monitor {
 
     fn log_changes(&mut self, members: &[Member]) {
         let before = self.node.shared.members.snapshot();
-        for Member { address, node, status: standing, .. } in members {
-            let was_up = before.iter().any(|of| of.node == *node && of.status == MemberStatus::Up);
-            if *standing == MemberStatus::Down && was_up && self.node.me.serves.get() {
+        for Member { address, node, status, .. } in members {
+            let was_up =
+                before.iter().any(|old| old.node == *node && old.status == MemberStatus::Up);
+            if *status == MemberStatus::Down && was_up && self.node.me.is_serving.get() {
                 self.lost.insert(*node);
                 tracing::warn!(
                     target: "nacre::boot::keeper",
                     member = address,
                     "a member is unreachable"
                 );
-            } else if *standing == MemberStatus::Up && self.lost.remove(node) {
+            } else if *status == MemberStatus::Up && self.lost.remove(node) {
                 tracing::warn!(
                     target: "nacre::boot::keeper",
                     member = address,
@@ -337,11 +339,11 @@ impl Monitor {
     }
 }
 
-fn addresses_of(cluster: &Survey<'_>, nodes: &[u64]) -> String {
+fn addresses_of(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String {
     nodes.iter().filter_map(|node| cluster.address(*node)).collect::<Vec<_>>().join(", ")
 }
 
-fn log_visibility(cluster: &Survey<'_>, previous: &Assessment, assessment: &Assessment) {
+fn log_visibility(cluster: &ClusterSurvey<'_>, previous: &Assessment, assessment: &Assessment) {
     if assessment.visibility == Visibility::Complete {
         tracing::info!(target: "nacre::cluster::distro", "resumed the expiry of retained instances");
     } else if previous.visibility == Visibility::Complete {

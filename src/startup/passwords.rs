@@ -20,20 +20,17 @@ use std::time::Duration;
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// Starts the threads. They end when the last core has dropped its [`JobSender`] and the policy.
-///
-/// # Errors
-/// A thread cannot be created.
 pub fn start(
     mut files: KeyFiles,
     policy: &Arc<Policy>,
     tables: &Arc<Tables>,
     epoch: Epoch,
 ) -> io::Result<JobSender> {
-    let (mut counter, inbox) = worker::pair();
+    let (mut sender, inbox) = worker::pair();
     let throttle = Arc::<Throttle>::default();
     if let Some(oidc) = &policy.oidc {
         let client = Client::new(oidc.clone(), policy.keys.clone(), epoch);
-        let (inbox, throttle) = (counter.add_provider(), throttle.clone());
+        let (inbox, throttle) = (sender.add_provider(), throttle.clone());
         spawn("oidc", move || worker::run_provider(inbox, &throttle, client, CHECK_INTERVAL))?;
     }
     let directory = policy.directory.clone().map(|ldap| Arc::new(Directory::new(ldap, epoch)));
@@ -48,7 +45,7 @@ pub fn start(
             thread::sleep(CHECK_INTERVAL);
         }
     })?;
-    Ok(counter)
+    Ok(sender)
 }
 
 /// Records the credential baselines if authentication is enabled. Does nothing except on the Raft

@@ -66,7 +66,6 @@ impl Role {
     }
 }
 
-/// The ports of a node.
 #[derive(Debug)]
 pub struct ReservedPorts {
     _reservations: Vec<Reservation>,
@@ -77,9 +76,6 @@ pub struct ReservedPorts {
 impl ReservedPorts {
     /// Reserves every TCP address of the node. `after_kill`: the previous process on this data
     /// directory did not shut down cleanly.
-    ///
-    /// # Errors
-    /// An address is in use or unavailable.
     pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, FatalError> {
         let mut reservations = Vec::new();
         for (address, role) in required(settings) {

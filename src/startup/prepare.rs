@@ -10,7 +10,6 @@ use nacre_node::telemetry::{log, process};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
 
-/// Everything that a node needs before its first core starts.
 #[derive(Debug)]
 pub struct PreparedNode {
     pub settings: Settings,
@@ -35,7 +34,7 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     }
     let data = DataDirectory::open_to_serve(&settings.data)
         .map_err(|unusable| FatalError::new(exit::DATA, unusable.0))?;
-    if let Some(list) = &settings.listed {
+    if let Some(list) = &settings.address_server_list {
         address_server::save(list, &settings.data).map_err(|error| {
             FatalError::new(exit::DATA, format!("failed to save the member list: {error}"))
         })?;

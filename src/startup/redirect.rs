@@ -27,7 +27,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
         let mode = node.shared.tables.modules().local();
         let is_eligible =
             |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
-        let has_alternative = cluster.peers().chain(cluster.foreign()).any(|of| is_eligible(&of));
+        let has_alternative = cluster.peers().chain(cluster.foreign()).any(|it| is_eligible(&it));
         let (own, readiness) = (node.me.clients.get(), &node.shared.readiness);
         let replacement = readiness.replacement();
         match readiness.get() {
@@ -70,9 +70,9 @@ async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
-async fn redirect(node: &Node, which: impl Fn(u16) -> ResetScope, to: Option<ServerAddr>) {
+async fn redirect(node: &Node, scope: impl Fn(u16) -> ResetScope, to: Option<ServerAddr>) {
     for core in 0..node.shared.cores {
-        let reset = Box::new(Reset { clients: which(core), to: to.clone() });
+        let reset = Box::new(Reset { clients: scope(core), to: to.clone() });
         // A busy core keeps its clients until the next round.
         let _ = node.shared.shard_client.call(Call::Reset { core: Core(core), reset }).await;
     }

@@ -10,14 +10,14 @@ use crate::startup::durable;
 use crate::startup::hooks::Webhook;
 use crate::startup::kubernetes::Kubernetes;
 use crate::startup::prepare::PreparedNode;
-use crate::startup::remembered::REDO_WINDOW;
+use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::serve::{CoreResources, serve};
 use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::token_key::{self, KeyFiles};
 use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
 use nacre_api::http_api::{self, NodeInfo, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
-use nacre_auth::first::BootstrapToken;
+use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_auth::{Policy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::TransferSlot;
@@ -74,17 +74,17 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let key = data_key::open(&settings, &signals)?;
     let (webhook, mut kubernetes) =
         start_integrations(&settings, &tables, (&redo, time.epoch), &key)?;
-    let shape = kubernetes.add_metrics(webhook.add_metrics(metrics_config(
+    let config = kubernetes.add_metrics(webhook.add_metrics(metrics_config(
         &settings,
         &tls,
         (&limits, &key),
     )));
-    let readiness = shape.readiness.clone();
-    let (metrics, core_links) = start_metrics(&settings, &tables, shape)?;
+    let readiness = config.readiness.clone();
+    let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
     let policy =
         Arc::new(settings.auth.policy(token_key::read_saved(&settings.data, &key.file_cipher())));
     let shared = NodeContext {
-        facts: Arc::new(api_context(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
+        info: Arc::new(api_context(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
         readiness,
@@ -97,7 +97,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
             .map_err(|error| failed("failed to start the password thread", &error))?,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
-        gate: Arc::new(StartupBarrier {
+        barrier: Arc::new(StartupBarrier {
             barrier: Barrier::new(count),
             failed: AtomicBool::new(false),
         }),
@@ -133,15 +133,14 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     } else {
         stop.request(Phase::Now);
     }
-    let ending = stop.watch(&signals).map_err(|error| failed("failed to read signals", &error))?;
+    let reason = stop.watch(&signals).map_err(|error| failed("failed to read signals", &error))?;
     let ended = join(threads);
     webhook.stop();
     socket::close(&settings.data);
     drop((time, key, reserved, data));
-    shared.halt.failure().or(start_error).map_or_else(|| outcome(ended, ending), Err)
+    shared.halt.failure().or(start_error).map_or_else(|| outcome(ended, reason), Err)
 }
 
-/// Creates the stop signal and the channels between the cores.
 fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), FatalError> {
     let created = Stop::new(cores).and_then(|stop| Ok((stop, core::channels(cores)?)));
     created.map_err(|error| failed("cannot create an eventfd", &error))
@@ -195,8 +194,8 @@ fn start_integrations(
 }
 
 /// The exit result of a node that started successfully.
-fn outcome(ended: Result<(), String>, ending: StopReason) -> Result<(), FatalError> {
-    match (ended, ending) {
+fn outcome(ended: Result<(), String>, reason: StopReason) -> Result<(), FatalError> {
+    match (ended, reason) {
         (Ok(()), StopReason::Requested) => Ok(()),
         (Ok(()), _) => Err(FatalError::new(exit::FAILED, "a core exited unexpectedly")),
         (Err(error), _) => Err(FatalError::new(exit::FAILED, format!("a core failed: {error}"))),
@@ -208,7 +207,7 @@ fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalEr
     let port = |name, certificates: &Option<Certificates>| {
         let Some(certificates) = certificates else { return Ok(None) };
         let config = certificates.read().and_then(|files| certificates.config(&files));
-        let config = config.map_err(|why| FatalError::new(exit::SETTINGS, why))?;
+        let config = config.map_err(|reason| FatalError::new(exit::SETTINGS, reason))?;
         let plain_too = certificates.allows_plaintext;
         Ok(Some(Arc::new(tls::Port::new(config, plain_too, HandshakeStats::new(name)))))
     };
@@ -227,7 +226,6 @@ fn node(settings: &Settings) -> Node {
     Node::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
 }
 
-/// Builds the metrics configuration from the settings and other modules.
 fn metrics_config(
     settings: &Settings,
     tls: &[Option<Arc<tls::Port>>],
@@ -253,7 +251,7 @@ fn metrics_config(
     key.add_metrics(ai::add_metrics(settings, config.with_source(limits.clone())))
 }
 
-/// Starts the thread for work that would block a core.
+/// Starts the authentication threads.
 fn start_passwords(
     settings: &Settings,
     policy: &Arc<Policy>,
@@ -312,7 +310,7 @@ fn api_context(
         console_enabled: open.pages,
         hosts: (!is_guarded).then(|| open.hosts.clone()),
         problems: http_api::ProblemCache::default(),
-        push_base: ops::PushBase::default(),
+        push_base: ops::PushBaseline::default(),
         config: core::config_rules(settings),
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),

@@ -31,14 +31,14 @@ impl SecretFile {
                     "reloaded the cluster secret for new connections"
                 );
             }
-            Err(why) if self.last_error.as_ref() == Some(&why) => {}
-            Err(why) => {
+            Err(reason) if self.last_error.as_ref() == Some(&reason) => {}
+            Err(reason) => {
                 tracing::warn!(
                     target: "nacre::boot::secret_file",
-                    error = %why,
+                    error = %reason,
                     "failed to reload the cluster secret; keeping the previous one"
                 );
-                self.last_error = Some(why);
+                self.last_error = Some(reason);
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::startup::dns::DnsSockets;
 use crate::startup::durable::{self, Stores};
 use crate::startup::hooks;
 use crate::startup::kubernetes::Kubernetes;
-use crate::startup::remembered::SavedInstances;
+use crate::startup::saved_instances::SavedInstances;
 use crate::startup::shared::NodeContext;
 use crate::startup::{ai, listen, passwords, shortages};
 use futures_lite::future;
@@ -17,7 +17,7 @@ use nacre_api::local_admin::handler::{self, AdminHandler};
 use nacre_api::local_admin::socket;
 use nacre_api::typed_api::{self, Feeds, ListCache, TypedApi};
 use nacre_auth::Policy;
-use nacre_auth::first::BootstrapToken;
+use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -62,7 +62,6 @@ pub(super) struct CoreResources {
     pub kubernetes: Kubernetes,
 }
 
-/// Runs one core.
 pub(super) async fn serve(
     resources: CoreResources,
     shared: NodeContext,
@@ -82,9 +81,9 @@ pub(super) async fn serve(
         reactor_state.core_state.authenticator.clone(),
     );
     let instrumentation = (shared.metrics.core(core), shared.epoch);
-    let (facts, tables) = (Arc::clone(&shared.facts), Arc::clone(&shared.tables));
-    let api = Api::new(facts, tables, (shard_client.clone(), authenticator), instrumentation)
-        .with_read_barrier(reactor_state.core_state.held.read_barrier());
+    let (info, tables) = (Arc::clone(&shared.info), Arc::clone(&shared.tables));
+    let api = Api::new(info, tables, (shard_client.clone(), authenticator), instrumentation)
+        .with_read_barrier(reactor_state.core_state.deferred.read_barrier());
     register_typed_api(&reactor_state, &shared);
     ai::serve_grpc(&reactor_state, &api);
     #[cfg(feature = "xds")]
@@ -114,7 +113,7 @@ pub(super) async fn serve(
         if let Some(webhook) = &shared.webhook {
             replica.set_webhook(Arc::clone(webhook));
         }
-        kubernetes.serve(replica, &peer_shard_client, &shared.facts.members)?;
+        kubernetes.serve(replica, &peer_shard_client, &shared.info.members)?;
     }
     reactor_state.started = Some(started.clone());
     let reactor = reactor_state.spawn();
@@ -145,7 +144,7 @@ pub(super) async fn serve(
 /// On the Raft core: reports locks that are blocked after a restore.
 fn monitor_locks(reactor: &Reactor, shared: &NodeContext) {
     if let Some(locks) = reactor.locks.clone() {
-        executor::spawn(locks.monitor_blocked(shared.facts.members.clone())).detach();
+        executor::spawn(locks.monitor_blocked(shared.info.members.clone())).detach();
     }
 }
 
@@ -158,7 +157,7 @@ fn with_apis(
 ) -> Vec<(TcpListener, Api)> {
     let main = std::iter::repeat_n(api.clone(), shared.settings.http.len());
     let apis = main.chain(std::iter::repeat_with(|| api.for_registry()));
-    let console_api = shared.settings.console.as_ref().map(|of| api.for_console(&of.context_path));
+    let console_api = shared.settings.console.as_ref().map(|it| api.for_console(&it.context_path));
     let console_listeners = console.into_iter().zip(console_api.into_iter().cycle());
     listeners.into_iter().zip(apis).chain(console_listeners).collect()
 }
@@ -175,8 +174,9 @@ fn spawn_background_tasks(
     let metrics = shared.metrics.core(core);
     let deadlines = server.clone();
     executor::spawn(async move { deadlines.enforce_deadlines().await }).detach();
-    let (counted, held) = (server.clone(), api.clone());
-    executor::spawn(async move { update_gauges(&counted, &held, &metrics).await }).detach();
+    let (gauge_server, gauge_api) = (server.clone(), api.clone());
+    executor::spawn(async move { update_gauges(&gauge_server, &gauge_api, &metrics).await })
+        .detach();
     let (stop, readiness) = (shared.stop.clone(), shared.readiness.clone());
     let (node, timeout_ms) = (Arc::clone(&shared.node), shared.settings.drain_ms);
     executor::spawn(async move {
@@ -205,17 +205,16 @@ fn shed_streams(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
     }
 }
 
-/// Registers the typed gRPC API on this core.
 fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
     let typed = TypedApi {
         shard_client: reactor.core_state.shard_client.clone(),
         authenticator: reactor.core_state.authenticator.clone(),
         tables: Arc::clone(&shared.tables),
-        rules: shared.facts.config.clone(),
-        plugins: Arc::clone(&shared.facts.plugins),
-        limits: Arc::clone(&shared.facts.limits),
+        rules: shared.info.config.clone(),
+        plugins: Arc::clone(&shared.info.plugins),
+        limits: Arc::clone(&shared.info.limits),
         readiness: shared.readiness.clone(),
-        read_barrier: reactor.core_state.held.read_barrier(),
+        read_barrier: reactor.core_state.deferred.read_barrier(),
         lists: ListCache::default(),
         feeds: Feeds::new(reactor.core_state.shard_client.clone()),
         metrics: reactor.core_state.metrics.clone(),
@@ -224,7 +223,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         cores: shared.settings.cores.len() as u16,
     };
     let feeds = typed.feeds.clone();
-    shed_streams(shared, move |refused| feeds.end_all(&refused));
+    shed_streams(shared, move |error| feeds.end_all(&error));
     reactor.core_state.task_calls.add_handler(typed_api::FIRST_METHOD_ID, Rc::new(typed));
 }
 
@@ -247,7 +246,7 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
         readiness: shared.readiness.clone(),
     };
     let xds = nacre_xds::Xds::new(parts);
-    reactor.core_state.task_calls.add_handler(nacre_xds::FIRST, xds.clone());
+    reactor.core_state.task_calls.add_handler(nacre_xds::FIRST_METHOD_ID, xds.clone());
     shed_streams(shared, move |_| xds.wake_streams());
 }
 
@@ -255,12 +254,12 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
 /// charts, the removal of dead Dapr sidecars, and reloading rate limits and certificates.
 fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(consul::remove_dead_instances(api.clone())).detach();
-    let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
+    let (budget, members) = (shared.tables.budget().clone(), shared.info.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
-    let members = shared.facts.members.clone();
+    let members = shared.info.members.clone();
     executor::spawn(shortages::monitor(shared.metrics.core(0), members)).detach();
     executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();
-    hooks::watch_rules(&shared.settings, &shared.facts.limits);
+    hooks::watch_rules(&shared.settings, &shared.info.limits);
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
         if let (Some(certificates), Some(port)) = (certificates, port) {
@@ -301,12 +300,12 @@ fn serve_admin_socket(
     let parts = handler::AdminContext {
         settings: configured,
         readiness: shared.readiness.clone(),
-        members: shared.facts.members.clone(),
+        members: shared.info.members.clone(),
         metrics: Arc::clone(&shared.metrics),
         core_metrics: shared.metrics.core(core),
         node: Arc::clone(&shared.node),
         shard_client,
-        durable: replica,
+        replica,
         locks,
         confirm_deletions: kubernetes.deletion_confirmation(),
     };
@@ -331,13 +330,13 @@ async fn open_store(
     let core = shared.settings.cores.len() - 1;
     let saved_instances =
         SavedInstances::new(data, cipher, &shard_client, shared.metrics.core(core), cores);
-    let of = shared.settings.cluster.as_ref();
+    let it = shared.settings.cluster.as_ref();
     let node = cluster::ClusterContext {
         halt: shared.halt.clone(),
         stop: shared.stop.clone(),
         readiness: shared.readiness.clone(),
-        members: shared.facts.members.clone(),
-        transfers: shared.facts.transfers.clone(),
+        members: shared.info.members.clone(),
+        transfers: shared.info.transfers.clone(),
         metrics: shared.metrics.clone(),
         tables: shared.tables.clone(),
         shard_client,
@@ -345,16 +344,16 @@ async fn open_store(
         core_links: shared.core_links.clone(),
     };
     let console: ConsoleHandler = Rc::new(move |request| api.handle_node_query(request));
-    let cluster = of.map(|of| cluster::Node::new(of, node, peers, console)).transpose();
+    let cluster = it.map(|it| cluster::Node::new(it, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;
     if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
         replica.on_cluster_version(move |version| me.cluster_version.set(version));
     }
     let others = (cluster, saved_instances, &shared.stop);
-    let (stop, of) = (shared.stop.clone(), replica.clone());
+    let (stop, it) = (shared.stop.clone(), replica.clone());
     executor::spawn(async move {
         if stop.requested(core).await.is_ok()
-            && let Some(database) = of.database()
+            && let Some(database) = it.database()
         {
             database.stop();
         }
@@ -362,19 +361,16 @@ async fn open_store(
     .detach();
     executor::spawn(shared.halt.clone().watch(replica.clone(), shared.stop.clone())).detach();
     let opened = durable::open(disk, &shared.settings, &shared.policy, replica, others).await;
-    opened.map_err(|fault| FatalError::new(exit::DATA, fault.message()))?;
+    opened.map_err(|store_error| FatalError::new(exit::DATA, store_error.message()))?;
     if !shared.tables.is_ready() {
         // Stopped before it found the other members.
         return Ok(());
     }
-    let members = shared.facts.members.clone();
+    let members = shared.info.members.clone();
     let health = (shared.readiness.clone(), members, shared.metrics.core(core));
     consistency::start(replica, &shared.settings, health)?;
     if let Some(group) = replica.group() {
-        shared
-            .facts
-            .cluster_id
-            .get_or_init(|| nacre_reconcile::ClusterId(group.identity().cluster));
+        shared.info.cluster_id.get_or_init(|| nacre_reconcile::ClusterId(group.identity().cluster));
     }
     // Wake the cores, so that each opens its gRPC port.
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
@@ -384,10 +380,10 @@ async fn open_store(
     }
     let metrics = shared.metrics.core(core);
     executor::spawn(durable::bound_history_index(replica.clone(), metrics)).detach();
-    let (facts, policy) = (Arc::clone(&shared.facts), Arc::clone(&shared.policy));
+    let (info, policy) = (Arc::clone(&shared.info), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
     executor::spawn(
-        async move { offer_first_token(&facts.bootstrap_token, &policy, &tables).await },
+        async move { offer_first_token(&info.bootstrap_token, &policy, &tables).await },
     )
     .detach();
     Ok(())
@@ -412,9 +408,9 @@ fn open_all(
         policy: Arc::clone(&shared.policy),
         passwords: shared.passwords.clone(),
     };
-    let made = core::create_reactor(parts, &shared.settings).map_err(|error| error.to_string());
-    let all_created = shared.gate.wait(made.is_ok());
-    let opened = made.and_then(|mut reactor| {
+    let created = core::create_reactor(parts, &shared.settings).map_err(|error| error.to_string());
+    let all_created = shared.barrier.wait(created.is_ok());
+    let opened = created.and_then(|mut reactor| {
         if !all_created {
             return Err("another core failed to start".to_owned());
         }
@@ -426,18 +422,20 @@ fn open_all(
         let listeners = addresses.map(listen).collect::<Result<_, _>>()?;
         Ok((reactor, listeners, DnsSockets::open(&shared.settings)?))
     });
-    let all_open = shared.gate.wait(opened.is_ok());
-    opened.and_then(|made| if all_open { Ok(made) } else { Err("another core failed".to_owned()) })
+    let all_open = shared.barrier.wait(opened.is_ok());
+    opened.and_then(
+        |created| if all_open { Ok(created) } else { Err("another core failed".to_owned()) },
+    )
 }
 
 /// While there is no administrator, offers a one-time token for creating the first one. Deletes the
 /// token afterwards.
-async fn offer_first_token(first: &BootstrapToken, policy: &Policy, tables: &Tables) {
-    let has_one = || tables.identities().load().has_administrator();
-    if policy.is_enabled() && policy.has_local_users() && !has_one() {
-        let kept = first.save();
-        let path = first.path().display();
-        match kept {
+async fn offer_first_token(token: &BootstrapToken, policy: &Policy, tables: &Tables) {
+    let has_admin = || tables.identities().load().has_administrator();
+    if policy.is_enabled() && policy.has_local_users() && !has_admin() {
+        let saved = token.save();
+        let path = token.path().display();
+        match saved {
             Ok(()) => tracing::warn!(
                 target: "nacre::start",
                 token_file = %path,
@@ -448,11 +446,11 @@ async fn offer_first_token(first: &BootstrapToken, policy: &Policy, tables: &Tab
                 tracing::warn!(target: "nacre::boot::run", %path, %error, "failed to write the one-time token")
             }
         }
-        while !has_one() {
+        while !has_admin() {
             executor::sleep(ADMIN_POLL_INTERVAL).await;
         }
     }
-    first.remove();
+    token.remove();
 }
 
 async fn wait_for_forced_stop(stop: &Stop) {

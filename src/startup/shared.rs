@@ -18,20 +18,19 @@ use nacre_transport::tls;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier};
 
-/// Shared by all cores.
 #[derive(Debug, Clone)]
 pub(super) struct NodeContext {
     pub settings: Arc<Settings>,
     pub stop: Stop,
     pub metrics: Arc<Metrics>,
     pub readiness: Readiness,
-    pub facts: Arc<NodeInfo>,
+    pub info: Arc<NodeInfo>,
     pub node: Arc<Node>,
     pub epoch: Epoch,
     pub redo: RedoWindow,
     /// TLS of the HTTP ports.
     pub http_tls: Option<Arc<tls::Port>>,
-    pub gate: Arc<StartupBarrier>,
+    pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,
     pub policy: Arc<Policy>,
     pub passwords: worker::JobSender,
@@ -43,7 +42,6 @@ pub(super) struct NodeContext {
 }
 
 impl NodeContext {
-    /// Marks the node as ready for clients.
     pub fn set_ready(&self) {
         self.redo.begin();
         self.readiness.set(State::Up);

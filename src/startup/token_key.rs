@@ -42,7 +42,6 @@ pub fn read_saved(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> {
     STANDARD.decode(text.trim()).ok().filter(|key| key.len() >= nacre_auth::limits::KEY_BYTES_MIN)
 }
 
-/// Watches the files of signing keys.
 pub struct KeyFiles {
     keys: Arc<TokenKeys>,
     tables: Arc<Tables>,
@@ -88,17 +87,18 @@ impl KeyFiles {
     }
 
     fn reload_configured_key(&mut self) {
-        let Some((path, known)) = &mut self.properties else { return };
-        let now = stamp(path);
+        let Some((path, previous)) = &mut self.properties else { return };
+        let current = stamp(path);
         // If the file is just being replaced, check it again later.
-        if now.is_none() || now == *known {
+        if current.is_none() || current == *previous {
             return;
         }
-        *known = now;
+        *previous = current;
         match settings::read_signing_key(path, source::environment()) {
             Ok(Some(signer)) => {
                 let token = |signer: &nacre_auth::token::Signer| signer.issue(&"".into(), 0);
-                if self.keys.configured().is_none_or(|known| token(&known) != token(&signer)) {
+                if self.keys.configured().is_none_or(|previous| token(&previous) != token(&signer))
+                {
                     self.keys.set_configured(signer);
                     tracing::info!(target: "nacre::auth", "reloaded the token signing key");
                 }
@@ -108,8 +108,8 @@ impl KeyFiles {
                 "the token signing key was removed from the settings; it stays in use until the \
                  next start",
             ),
-            Err(why) => self.report_reload_error(&format!(
-                "failed to reload the token signing key; keeping the previous one: {why}"
+            Err(reason) => self.report_reload_error(&format!(
+                "failed to reload the token signing key; keeping the previous one: {reason}"
             )),
         }
     }
@@ -152,16 +152,16 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("nacre-token-key-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         let cipher = SmallFileCipher::default();
-        let kept = |dir: &Path| super::read_saved(dir, &cipher);
-        assert_eq!(kept(&dir), None);
+        let saved = |dir: &Path| super::read_saved(dir, &cipher);
+        assert_eq!(saved(&dir), None);
         for key in [[7; 64], [8; 64]] {
             write_atomic(&dir.join(FILE), STANDARD.encode(key).as_bytes()).unwrap();
-            assert_eq!(kept(&dir), Some(key.to_vec()));
+            assert_eq!(saved(&dir), Some(key.to_vec()));
         }
         let mode = fs::metadata(dir.join(FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         fs::write(dir.join(FILE), "c2hvcnQ=").unwrap();
-        assert_eq!(kept(&dir), None, "too short to sign with");
+        assert_eq!(saved(&dir), None, "too short to sign with");
         fs::remove_dir_all(&dir).unwrap();
     }
 }

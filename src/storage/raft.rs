@@ -4,7 +4,7 @@ pub mod check;
 mod counters;
 mod decode_error;
 pub mod encoding;
-mod fault;
+mod error;
 pub mod files;
 pub mod from_backup;
 pub mod group;
@@ -31,7 +31,7 @@ pub fn is_new(dir: &std::path::Path) -> bool {
 
 pub use counters::{Counted, Counters};
 pub use decode_error::DecodeError;
-pub use fault::StoreError;
+pub use error::StoreError;
 pub use files::{Directory, Files};
 pub use group::{Group, ProposeError, Role, Settings, State, Status};
 pub use machine::{Machine, MachineError};

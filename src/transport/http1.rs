@@ -26,7 +26,6 @@ pub use watch::DeadlineExtension;
 pub use hyper::body::Incoming;
 pub use hyper::{Method, StatusCode, header};
 
-/// A request as passed to handlers.
 pub type Request = hyper::Request<hyper::body::Incoming>;
 
 /// The two addresses of the connection that a request came on, and the deadline of its response.

@@ -10,13 +10,13 @@ mod counters;
 pub(crate) mod error;
 pub(crate) mod flow;
 pub mod frame;
-mod held_memory;
 pub mod hpack;
 pub mod limits;
+mod pending_memory;
 pub(crate) mod settings;
 pub(crate) mod stream;
 
-pub use connection::{Body, Connection, Event, Sent};
+pub use connection::{Body, Connection, Event, SendResult};
 pub use core::Core;
 pub use counters::Counters;
 pub use error::{Closed, ErrorCode, Reason};

@@ -83,7 +83,6 @@ pub(crate) fn append(body: &mut Vec<u8>, part: &[u8], bytes_max: usize) {
     body.extend_from_slice(part);
 }
 
-/// Uploads that were rejected.
 pub fn rejections() -> u64 {
     REJECTIONS.load(Relaxed)
 }

@@ -11,7 +11,6 @@ use nacre_proto::xds::istio::Resources;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// Caches the encoded resources of the latest response on this core.
 #[derive(Default)]
 pub struct BodyCache(RefCell<Option<Body>>);
 
@@ -84,16 +83,17 @@ mod tests {
     fn the_same_resources_are_encoded_once() {
         let bodies = BodyCache::default();
         let [a, b] = ["a", "b"].map(|name| Rc::new(Resource::new(name.into(), "x".into())));
-        let of = |protocol, all: &[&Rc<Resource>]| {
-            let all = all.iter().map(|of| Rc::clone(of)).collect();
+        let encode_all = |protocol, all: &[&Rc<Resource>]| {
+            let all = all.iter().map(|encode_all| Rc::clone(encode_all)).collect();
             bodies.get_or_encode(protocol, "t".to_owned(), all)
         };
-        let first = of(Protocol::Sotw, &[&a, &b]);
-        assert_eq!(first.as_ptr(), of(Protocol::Sotw, &[&a, &b]).as_ptr());
-        for other in [of(Protocol::Delta, &[&a, &b]), of(Protocol::Delta, &[&a])] {
+        let first = encode_all(Protocol::Sotw, &[&a, &b]);
+        assert_eq!(first.as_ptr(), encode_all(Protocol::Sotw, &[&a, &b]).as_ptr());
+        for other in [encode_all(Protocol::Delta, &[&a, &b]), encode_all(Protocol::Delta, &[&a])] {
             assert_ne!(first, other);
         }
-        let read = DiscoveryResponse::decode(&of(Protocol::Sotw, &[&b])[..]).expect("a response");
+        let read =
+            DiscoveryResponse::decode(&encode_all(Protocol::Sotw, &[&b])[..]).expect("a response");
         assert_eq!(read.resources.len(), 1);
     }
 }

@@ -60,7 +60,6 @@ pub fn locality(instance: &Instance) -> Locality {
     Locality { region: value("region"), zone: value("zone"), sub_zone: value("subzone") }
 }
 
-/// The endpoints of these instances.
 pub fn from_instances(instances: &[Instance]) -> Endpoints {
     group_by_locality(instances, locality)
 }
@@ -130,19 +129,25 @@ mod tests {
     }
 
     fn weights(instances: &[Instance]) -> Vec<u32> {
-        usable(instances).iter().map(|of| of.weight).collect()
+        usable(instances).iter().map(|it| it.weight).collect()
     }
 
     #[test]
     fn weights_keep_their_proportion() {
-        let of = |weights: &[f64]| -> Vec<_> {
+        let with_weights = |weights: &[f64]| -> Vec<_> {
             (1..).zip(weights).map(|(port, weight)| instance("10.0.0.1", port, *weight)).collect()
         };
-        assert_eq!(weights(&of(&[1.0, 3.0])), [1, 3]);
-        assert_eq!(weights(&of(&[1.0, 0.5])), [100, 50]);
-        assert_eq!(weights(&of(&[1.0, 0.001])), [100, 1], "never 0");
-        assert_eq!(weights(&of(&[0.0, 1.0])), [1], "0 is no traffic");
-        assert!(weights(&of(&[1e12, 1e12])).iter().map(|of| u64::from(*of)).sum::<u64>() < 1 << 32);
+        assert_eq!(weights(&with_weights(&[1.0, 3.0])), [1, 3]);
+        assert_eq!(weights(&with_weights(&[1.0, 0.5])), [100, 50]);
+        assert_eq!(weights(&with_weights(&[1.0, 0.001])), [100, 1], "never 0");
+        assert_eq!(weights(&with_weights(&[0.0, 1.0])), [1], "0 is no traffic");
+        assert!(
+            weights(&with_weights(&[1e12, 1e12]))
+                .iter()
+                .map(|with_weights| u64::from(*with_weights))
+                .sum::<u64>()
+                < 1 << 32
+        );
     }
 
     #[test]
@@ -155,7 +160,7 @@ mod tests {
             instance("10.0.0.2", 0, 1.0),
             instance("[::1]", 80, 1.0),
         ];
-        let left: Vec<_> = usable(&all).iter().map(|of| of.ip.to_string()).collect();
+        let left: Vec<_> = usable(&all).iter().map(|it| it.ip.to_string()).collect();
         assert_eq!(left, ["10.0.0.1", "::1"]);
     }
 
@@ -175,26 +180,26 @@ mod tests {
     fn by_weight_splits_localities_by_weight() {
         let mut all = [1.0, 3.0, 3.0].map(|weight| instance("10.0.0.1", 80, weight));
         (1..).zip(&mut all).for_each(|(port, it)| it.port = port);
-        let apart = by_weight(&all).expect("other localities").assignment.endpoints;
-        let shown = apart.iter().map(|it| {
+        let localities = by_weight(&all).expect("other localities").assignment.endpoints;
+        let summary = localities.iter().map(|it| {
             let name = it.locality.as_ref().map_or("", |it| &it.sub_zone);
             let weight = it.load_balancing_weight.as_ref().map_or(0, |it| it.value);
             (name, it.lb_endpoints.len(), weight)
         });
-        assert_eq!(shown.collect::<Vec<_>>(), [("", 1, 1), ("weight 3", 2, 6)]);
+        assert_eq!(summary.collect::<Vec<_>>(), [("", 1, 1), ("weight 3", 2, 6)]);
         assert!(by_weight(&all[..1]).is_none());
     }
 
     #[test]
     fn locality_weight_is_the_sum_of_endpoint_weights() {
         let mut all = [1.0, 2.0, 4.0].map(|weight| instance("10.0.0.1", weight as i64, weight));
-        for (of, zone) in all.iter_mut().zip(["a", "b", "a"]) {
-            of.metadata = Some([("zone".to_owned(), zone.to_owned())].into());
+        for (item, zone) in all.iter_mut().zip(["a", "b", "a"]) {
+            item.metadata = Some([("zone".to_owned(), zone.to_owned())].into());
         }
         let assignment = from_instances(&all).assignment;
-        let seen = assignment.endpoints.iter().map(|of| {
-            let zone = of.locality.as_ref().map_or("", |of| &of.zone);
-            (zone, of.load_balancing_weight.as_ref().map_or(0, |of| of.value))
+        let seen = assignment.endpoints.iter().map(|item| {
+            let zone = item.locality.as_ref().map_or("", |item| &item.zone);
+            (zone, item.load_balancing_weight.as_ref().map_or(0, |item| item.value))
         });
         assert_eq!(seen.collect::<Vec<_>>(), [("a", 5), ("b", 2)]);
     }

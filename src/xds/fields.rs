@@ -30,10 +30,10 @@ pub fn split_names<'a>(message: &'a [u8], mut on_name: impl FnMut(&'a [u8])) -> 
 
 /// Like [`split_names`], but returns an order-independent digest of the names. An ACK repeats all
 /// names that the client has subscribed to, often thousands.
-pub fn digest_names(message: &[u8], hashes: &impl BuildHasher) -> (Vec<u8>, u64) {
+pub fn digest_names(message: &[u8], hasher: &impl BuildHasher) -> (Vec<u8>, u64) {
     let mut digest = 0_u64;
     let others = split_names(message, |name| {
-        digest = digest.wrapping_add(hashes.hash_one(name));
+        digest = digest.wrapping_add(hasher.hash_one(name));
     });
     (others, digest)
 }

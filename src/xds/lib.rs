@@ -19,7 +19,7 @@ mod names;
 mod regex;
 mod resource;
 mod routes;
-mod rule_book;
+mod rule_cache;
 mod rules;
 mod service_entry;
 mod service_names;
@@ -46,7 +46,7 @@ use nacre_runtime::executor::sleep;
 use nacre_shards::config::table::Tables;
 use nacre_transport::grpc::{Kind, Method};
 use names::ResourceNames;
-use rule_book::RuleCache;
+use rule_cache::RuleCache;
 use service_names::ServiceCatalog;
 use services::ServiceCache;
 use session::Session;
@@ -59,7 +59,7 @@ use std::sync::Arc;
 use watch::Protocol;
 
 /// The id of the first method; the others follow in the order of `METHODS`.
-pub const FIRST: u8 = nacre_api::typed_api::FIRST_METHOD_ID + 32;
+pub const FIRST_METHOD_ID: u8 = nacre_api::typed_api::FIRST_METHOD_ID + 32;
 
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
@@ -113,14 +113,12 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     ("/envoy.service.route.v3.RouteDiscoveryService/DeltaRoutes", Protocol::Delta, Some(ROUTES)),
 ];
 
-/// The dependencies of a core's [`Xds`].
 pub struct XdsParams<'a> {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     pub anonymous: AnonymousAccess,
     /// The config tables, shared by all cores.
     pub tables: Arc<Tables>,
-    /// The node's number of cores.
     pub cores: u16,
     /// The domain suffix of all host names.
     pub domain: &'a str,
@@ -132,7 +130,7 @@ pub struct XdsParams<'a> {
 /// All streams of one core.
 pub struct Xds {
     services: Rc<ServiceCache>,
-    directory: Rc<ServiceCatalog>,
+    catalog: Rc<ServiceCatalog>,
     rules: Rc<RuleCache>,
     bodies: BodyCache,
     names: ResourceNames,
@@ -149,29 +147,29 @@ type Outcome<T> = Result<T, RpcError>;
 impl Handler for Xds {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(it, ..)| it.as_bytes() == path)?;
-        Some(Method { id: FIRST + at as u8, kind: Kind::Bidi })
+        Some(Method { id: FIRST_METHOD_ID + at as u8, kind: Kind::Bidi })
     }
 
     fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
         let xds = self;
         Box::pin(async move {
-            let (_, protocol, fixed_type) = METHODS[usize::from(call.method.id - FIRST)];
+            let (_, protocol, fixed_type) = METHODS[usize::from(call.method.id - FIRST_METHOD_ID)];
             let Call { message, mut inbox, metadata, peer, client, .. } = call;
             let _open = StreamGuard::new(&xds);
-            let served = async {
+            let result = async {
                 // The metadata contains only credentials.
-                let reader = match xds.anonymous.namespaces(peer).filter(|_| metadata.is_empty()) {
+                let access = match xds.anonymous.namespaces(peer).filter(|_| metadata.is_empty()) {
                     Some(listed) => {
                         StreamAccess::anonymous(&xds.authenticator, peer, listed).await?
                     }
                     None => StreamAccess::new(&xds.authenticator, metadata, peer).await?,
                 };
-                let mut session = Session::new(Rc::clone(&xds), (protocol, fixed_type), reader);
+                let mut session = Session::new(Rc::clone(&xds), (protocol, fixed_type), access);
                 session.on_request(&message)?;
                 session.serve(&mut inbox, &client).await
             };
-            let served = served.await;
-            client.end(match served {
+            let result = result.await;
+            client.end(match result {
                 Ok(()) => CallOutput::Finish,
                 Err(RpcError { status, text, details }) => {
                     CallOutput::Fail { status, text, details }
@@ -187,7 +185,7 @@ struct StreamGuard<'a>(&'a Xds);
 impl<'a> StreamGuard<'a> {
     fn new(xds: &'a Xds) -> Self {
         xds.streams.set(xds.streams.get() + 1);
-        xds.report();
+        xds.update_gauges();
         Self(xds)
     }
 }
@@ -198,18 +196,18 @@ impl Drop for StreamGuard<'_> {
         if self.0.streams.get() == 0 {
             self.0.bodies.clear();
         }
-        self.0.report();
+        self.0.update_gauges();
     }
 }
 
 impl Xds {
-    pub fn new(parts: XdsParams<'_>) -> Rc<Self> {
-        let XdsParams { shard_client, authenticator, tables, cores, domain, .. } = parts;
-        let XdsParams { anonymous, metrics, redo, readiness, .. } = parts;
+    pub fn new(params: XdsParams<'_>) -> Rc<Self> {
+        let XdsParams { shard_client, authenticator, tables, cores, domain, .. } = params;
+        let XdsParams { anonymous, metrics, redo, readiness, .. } = params;
         let names = ResourceNames::new(domain);
         Rc::new(Self {
             services: ServiceCache::new(shard_client.clone(), names.clone()),
-            directory: ServiceCatalog::new(shard_client, cores),
+            catalog: ServiceCatalog::new(shard_client, cores),
             rules: RuleCache::new(tables, names.clone()),
             bodies: BodyCache::default(),
             names,
@@ -227,7 +225,7 @@ impl Xds {
         self.services.wake_streams();
     }
 
-    fn report(&self) {
+    fn update_gauges(&self) {
         self.metrics.gauge(Gauge::XdsStreams, self.streams.get());
         self.metrics.gauge(Gauge::XdsServices, self.services.len() as u64);
     }
@@ -238,7 +236,6 @@ impl Xds {
     }
 }
 
-/// What a stream waits for.
 enum Event {
     Request(Option<Vec<u8>>),
     Changed(Changes),
@@ -258,7 +255,7 @@ impl Session {
                 client.push(response).await;
                 client.ready().await;
             }
-            self.xds.report();
+            self.xds.update_gauges();
             if inbox.is_none() && self.is_up_to_date() {
                 return Ok(());
             }
@@ -268,7 +265,7 @@ impl Session {
                 Event::Changed(changes) => self.on_changes(&changes)?,
                 Event::Recheck => {
                     let has_waited = self.is_withholding.get() && self.withholding_left().is_zero();
-                    if self.reader.recheck()? || has_waited {
+                    if self.access.recheck()? || has_waited {
                         self.is_withholding.set(false);
                         self.watches.iter_mut().for_each(watch::Watch::mark_all_dirty);
                     }
@@ -287,7 +284,7 @@ impl Session {
         };
         let changed = async { Event::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
         let withheld = self.is_withholding.get().then(|| self.withholding_left());
-        let permissions = self.reader.is_user().then_some(PERMISSION_CHECK_INTERVAL);
+        let permissions = self.access.is_user().then_some(PERMISSION_CHECK_INTERVAL);
         let due = async {
             match withheld.into_iter().chain(permissions).min() {
                 Some(time) => sleep(time).await,
@@ -297,7 +294,7 @@ impl Session {
         };
         // First, so that a busy stream cannot postpone its revocation.
         let revocation = async {
-            self.reader.identities_changed().await;
+            self.access.identities_changed().await;
             Event::Recheck
         };
         future::or(future::or(revocation, request), future::or(changed, due)).await

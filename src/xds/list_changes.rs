@@ -42,12 +42,12 @@ impl ListChanges {
     pub async fn next(&mut self) {
         let succeeded = poll_fn(|cx| {
             let (mut has_ended, mut succeeded) = (false, true);
-            for (core, Cursor { latest, pending: asked }) in self.cursors.iter_mut().enumerate() {
-                let request = asked.get_or_insert_with(|| {
+            for (core, Cursor { latest, pending }) in self.cursors.iter_mut().enumerate() {
+                let request = pending.get_or_insert_with(|| {
                     Box::pin(poll_change(self.shard_client.clone(), Core(core as u16), *latest))
                 });
                 if let Poll::Ready(result) = request.as_mut().poll(cx) {
-                    (*latest, *asked, has_ended) = (result, None, true);
+                    (*latest, *pending, has_ended) = (result, None, true);
                     succeeded &= result.is_some();
                 }
             }
@@ -62,9 +62,9 @@ impl ListChanges {
 /// Returns the number of the latest change once it differs from `after`. `None` if the core is
 /// overloaded.
 async fn poll_change(shard_client: ShardClient, core: Core, after: Option<u64>) -> Option<u64> {
-    let look = |look| Call::Inspection { core, query: Box::new(look) };
-    let call = look(Inspection::ListChange { after });
-    match shard_client.call_cancellable(call, look(Inspection::CancelListChange)).await {
+    let inspect = |inspect| Call::Inspection { core, query: Box::new(inspect) };
+    let call = inspect(Inspection::ListChange { after });
+    match shard_client.call_cancellable(call, inspect(Inspection::CancelListChange)).await {
         CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::ListChange(latest) => Some(latest),
             other => unreachable!("unexpected response to ListChange: {other:?}"),

@@ -25,7 +25,6 @@ const DOT: &str = "%2E";
 /// applied first.
 const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%252D")];
 
-/// Formats and parses resource names.
 #[derive(Debug, Clone)]
 pub struct ResourceNames {
     /// The domain suffix of all hosts, with a leading dot.

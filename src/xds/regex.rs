@@ -156,11 +156,11 @@ impl ast::Visitor for Re2Subset {
                 }
                 "more than 1000 repetitions; nested counts multiply"
             }
-            Ast::Flags(it) if has_foreign_flag(&it.flags) => "flags other than i, m, s and U",
-            Ast::Group(it) if it.flags().is_some_and(has_foreign_flag) => {
+            Ast::Flags(it) if has_unsupported_flag(&it.flags) => "flags other than i, m, s and U",
+            Ast::Group(it) if it.flags().is_some_and(has_unsupported_flag) => {
                 "flags other than i, m, s and U"
             }
-            Ast::Group(it) if has_foreign_name(&it.kind) => "punctuation in group names",
+            Ast::Group(it) if has_unsupported_name(&it.kind) => "punctuation in group names",
             Ast::Literal(it) => return check_literal(it),
             Ast::ClassUnicode(it) => return check_unicode_class(&it.kind),
             _ => return Ok(()),
@@ -209,7 +209,7 @@ fn check_unicode_class(kind: &ClassUnicodeKind) -> Result<(), RegexError> {
     }
 }
 
-fn has_foreign_name(kind: &GroupKind) -> bool {
+fn has_unsupported_name(kind: &GroupKind) -> bool {
     matches!(kind, GroupKind::CaptureName { name, .. } if name.name.contains(['.', '[', ']']))
 }
 
@@ -221,9 +221,9 @@ fn largest_count(kind: &RepetitionKind) -> u32 {
     }
 }
 
-fn has_foreign_flag(flags: &Flags) -> bool {
-    let foreign = [Flag::Unicode, Flag::CRLF, Flag::IgnoreWhitespace].map(FlagsItemKind::Flag);
-    flags.items.iter().any(|item| foreign.contains(&item.kind))
+fn has_unsupported_flag(flags: &Flags) -> bool {
+    let unsupported = [Flag::Unicode, Flag::CRLF, Flag::IgnoreWhitespace].map(FlagsItemKind::Flag);
+    flags.items.iter().any(|item| unsupported.contains(&item.kind))
 }
 
 #[cfg(test)]

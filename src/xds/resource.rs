@@ -27,7 +27,6 @@ impl Version {
         format!("{:x}", self.0)
     }
 
-    /// Parses a version that a client sent.
     pub fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().map(Self)
     }

@@ -108,11 +108,9 @@ struct RedirectTo {
     authority: String,
 }
 
-/// The rules of one config.
 #[derive(Debug, PartialEq)]
 pub struct RouteRules(Spec);
 
-/// Why a config is not a valid `VirtualService`.
 #[derive(Debug, thiserror::Error)]
 pub enum RulesError {
     #[error("size is {0} bytes, the limit is {RULES_BYTES_MAX}")]
@@ -129,10 +127,6 @@ pub enum RulesError {
     Rule { index: usize, reason: String },
 }
 
-/// Parses the rules of a config.
-///
-/// # Errors
-/// The config is invalid; the error has the reason and location.
 pub fn parse(text: &str) -> Result<RouteRules, RulesError> {
     if text.len() > RULES_BYTES_MAX {
         return Err(RulesError::TooLarge(text.len()));
@@ -204,7 +198,6 @@ impl RouteRules {
         &self.0.hosts
     }
 
-    /// The names of the destination services.
     pub fn destinations(&self) -> impl Iterator<Item = &str> {
         let shares = self.0.http.iter().flat_map(|rule| &rule.route);
         shares.map(|share| share.destination.host.as_str())
@@ -301,22 +294,25 @@ mod tests {
 
     fn routes(http: &str) -> Vec<Route> {
         let rules = parse(&format!("{HEAD}{http}")).expect("valid rules");
-        let made = rules.routes(|host| format!("to-{host}"));
-        made.virtual_hosts.into_iter().flat_map(|host| host.routes).collect()
+        let config = rules.routes(|host| format!("to-{host}"));
+        config.virtual_hosts.into_iter().flat_map(|host| host.routes).collect()
     }
 
     #[test]
     fn each_condition_becomes_a_route() {
-        let made = routes(
+        let built = routes(
             "  - match:\n    - uri: {prefix: /v2}\n      headers: {Who: {exact: tester}}\n    \
              - uri: {exact: /new}\n    rewrite: {uri: /}\n    route:\n    \
              - destination: {host: next}\n  - route:\n    - destination: {host: orders}\n      \
              weight: 90\n    - destination: {host: next}\n      weight: 10\n",
         );
-        assert_eq!(made.len(), 3);
-        let [first, second, last] = &made[..] else { panic!("three") };
-        let found = first.r#match.as_ref().expect("a condition");
-        assert_eq!((found.prefix.as_deref(), found.headers[0].name.as_str()), (Some("/v2"), "who"));
+        assert_eq!(built.len(), 3);
+        let [first, second, last] = &built[..] else { panic!("three") };
+        let matcher = first.r#match.as_ref().expect("a condition");
+        assert_eq!(
+            (matcher.prefix.as_deref(), matcher.headers[0].name.as_str()),
+            (Some("/v2"), "who")
+        );
         let action = first.route.as_ref().expect("an action");
         assert_eq!((action.cluster.as_deref(), &*action.prefix_rewrite), (Some("to-next"), "/"));
         assert_eq!(second.r#match.as_ref().and_then(|it| it.path.as_deref()), Some("/new"));
@@ -329,9 +325,9 @@ mod tests {
 
     #[test]
     fn an_absent_weight_is_zero() {
-        let made =
+        let built =
             routes("  - route: [{destination: {host: a}}, {destination: {host: b}, weight: 1}]");
-        assert_eq!(made[0].route.as_ref().and_then(|it| it.cluster.as_deref()), Some("to-b"));
+        assert_eq!(built[0].route.as_ref().and_then(|it| it.cluster.as_deref()), Some("to-b"));
     }
 
     #[test]
@@ -352,8 +348,8 @@ mod tests {
             ),
             ("  - route: [{destination: {host: a, subset: v1}}]\n".to_owned(), "subset"),
         ] {
-            let refused = parse(&format!("{HEAD}{http}")).expect_err(reason).to_string();
-            assert!(refused.contains(reason), "{refused}");
+            let error = parse(&format!("{HEAD}{http}")).expect_err(reason).to_string();
+            assert!(error.contains(reason), "{error}");
         }
         let other = HEAD.replace("VirtualService", "Gateway") + "  - " + route;
         assert!(parse(&other).expect_err("another kind").to_string().contains("kind is Gateway"));

@@ -19,7 +19,6 @@ use std::rc::Rc;
 
 const HOST_BYTES_MAX: usize = 253;
 
-/// An encoded `ServiceEntry`, bare and wrapped with metadata.
 #[derive(Debug)]
 pub struct Entry {
     pub bare: Rc<Resource>,
@@ -32,7 +31,7 @@ pub struct EntryParams {
     pub port: u16,
     pub protocol: AppProtocol,
     /// When the service was first seen, Unix ms.
-    pub since: u64,
+    pub first_seen_ms: u64,
 }
 
 /// Istio rejects entries whose host is not a valid DNS name, so other characters become `-`. `None`
@@ -100,7 +99,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
     let bare = Resource::new(name.as_str().into(), entry.encode_to_vec().into());
     let metadata = Metadata {
         name: name.clone(),
-        create_time: Some(Timestamp { seconds: (params.since / 1_000) as i64 }),
+        create_time: Some(Timestamp { seconds: (params.first_seen_ms / 1_000) as i64 }),
         version: bare.version.text(),
         labels: [("registryType".to_owned(), "nacos".to_owned())].into(),
         annotations: [("virtual".to_owned(), "1".to_owned())].into(),
@@ -124,23 +123,23 @@ fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
     let mut labels: BTreeMap<_, _> =
-        pairs.filter(|(key, value)| is_key(key) && is_value(value)).collect();
+        pairs.filter(|(key, value)| is_label_key(key) && is_label_value(value)).collect();
     let cluster = instance.cluster_name.clone().unwrap_or_default();
     labels.insert("cluster".to_owned(), cluster);
     labels
 }
 
 /// `prefix/name` or `name`.
-fn is_key(key: &str) -> bool {
+fn is_label_key(key: &str) -> bool {
     let (prefix, name) = match key.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, key),
     };
     let is_prefix = |prefix: &str| host(prefix).is_some_and(|host| host == prefix);
-    !name.is_empty() && is_value(name) && prefix.is_none_or(is_prefix)
+    !name.is_empty() && is_label_value(name) && prefix.is_none_or(is_prefix)
 }
 
-fn is_value(value: &str) -> bool {
+fn is_label_value(value: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let ends = [value.bytes().next(), value.bytes().last()];
     value.len() <= LABEL_BYTES_MAX
@@ -154,12 +153,15 @@ mod tests {
 
     #[test]
     fn hosts_are_valid_dns_names() {
-        let made = |name: &str| host(name).unwrap_or_default();
-        assert_eq!(made("orders.DEFAULT-GROUP.public.nacos"), "orders.DEFAULT-GROUP.public.nacos");
-        assert_eq!(made("user_api.my%2Egroup.public.nacos"), "user-api.my.group.public.nacos");
-        assert_eq!(made("a:b:.g.public.nacos"), "a-b.g.public.nacos");
-        assert_eq!(made(&format!("{}.g.public.nacos", "x".repeat(64))), "");
-        assert_eq!(made("..nacos"), "");
+        let to_host = |name: &str| host(name).unwrap_or_default();
+        assert_eq!(
+            to_host("orders.DEFAULT-GROUP.public.nacos"),
+            "orders.DEFAULT-GROUP.public.nacos"
+        );
+        assert_eq!(to_host("user_api.my%2Egroup.public.nacos"), "user-api.my.group.public.nacos");
+        assert_eq!(to_host("a:b:.g.public.nacos"), "a-b.g.public.nacos");
+        assert_eq!(to_host(&format!("{}.g.public.nacos", "x".repeat(64))), "");
+        assert_eq!(to_host("..nacos"), "");
     }
 
     #[test]

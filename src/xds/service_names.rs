@@ -23,7 +23,6 @@ pub struct ServiceCatalog {
     cores: u16,
     list: RefCell<ServiceList>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
-    /// The scan task.
     task: RefCell<Option<Task<()>>>,
 }
 
@@ -37,7 +36,8 @@ pub struct ServiceList {
     changes: VecDeque<(ServiceKey, bool)>,
     /// Number of the latest change.
     latest: u64,
-    /// See [`service_entry::displaced`]. Computed on demand; the earlier result is for the log.
+    /// See [`service_entry::displaced`]. Computed on demand; the previous result is kept so that
+    /// only new collisions are logged.
     displaced: OnceCell<BTreeSet<ServiceKey>>,
     displaced_before: BTreeSet<ServiceKey>,
 }
@@ -113,9 +113,9 @@ impl ServiceCatalog {
         for core in (0..self.cores).map(Core) {
             let mut next = Some(0);
             while let Some(from) = next {
-                let wanted = RowFilter { rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
-                let look = Box::new(Inspection::Services { from, filter: wanted });
-                let response = self.shard_client.call(Call::Inspection { core, query: look }).await;
+                let filter = RowFilter { rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+                let query = Box::new(Inspection::Services { from, filter });
+                let response = self.shard_client.call(Call::Inspection { core, query }).await;
                 let CallResult::InspectionReply(reply) = response else { return None };
                 let InspectionReply::Services { rows, next: next_page } = *reply else {
                     return None;
@@ -184,7 +184,8 @@ mod tests {
         assert!(!list.update(BTreeSet::new()));
         let seen = list.latest();
         assert!(list.update(names(0..2)) && list.update(names(1..2)));
-        let changes = |seen| list.since(seen).map(|all| all.map(|of| of.1).collect::<Vec<_>>());
+        let changes =
+            |seen| list.since(seen).map(|all| all.map(|change| change.1).collect::<Vec<_>>());
         assert_eq!(changes(seen), Some(vec![true, true, false]));
         assert_eq!(changes(list.latest()), Some(vec![]));
         assert!(list.update(names(0..2 * CHANGES_KEPT)));

@@ -46,7 +46,6 @@ impl AppProtocol {
     }
 }
 
-/// A service at one revision, with its encoded resources.
 pub struct ServiceState {
     key: ServiceKey,
     view: Arc<View>,
@@ -144,7 +143,7 @@ impl ServiceState {
                 host,
                 port: self.port,
                 protocol: self.protocol,
-                since,
+                first_seen_ms: since,
             };
             Some(service_entry::build(&self.key, &params, &instances))
         };

@@ -20,23 +20,20 @@ pub struct ServiceCache {
     shard_client: ShardClient,
     names: ResourceNames,
     watched: RefCell<HashMap<ServiceKey, Weak<WatchedService>, RandomState>>,
-    /// The last assigned id.
     last_id: Cell<u64>,
 }
 
-/// A watched service.
 pub struct WatchedService {
     /// Identifies the service in change notifications. Never reused.
     pub id: u64,
     pub key: ServiceKey,
-    /// The text of the key.
     text: Rc<str>,
     /// `None` until the owner core has responded.
     state: RefCell<Option<Rc<ServiceState>>>,
     /// Its name is not a valid service name.
     is_invalid: Cell<bool>,
     /// The revision of the first state, which is also a timestamp (Unix ms).
-    since: Cell<u64>,
+    first_seen_ms: Cell<u64>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
     /// Dropping it cancels the watch task.
     task: RefCell<Option<Task<()>>>,
@@ -88,7 +85,7 @@ impl ServiceCache {
             text: key.text().into(),
             state: RefCell::default(),
             is_invalid: Cell::new(false),
-            since: Cell::new(0),
+            first_seen_ms: Cell::new(0),
             streams: RefCell::default(),
             task: RefCell::default(),
             cache: Rc::downgrade(self),
@@ -111,8 +108,8 @@ impl WatchedService {
     }
 
     /// When it was first seen, Unix ms.
-    pub fn since(&self) -> u64 {
-        self.since.get()
+    pub fn first_seen_ms(&self) -> u64 {
+        self.first_seen_ms.get()
     }
 
     /// Interns a resource name of this service: the usual names share one allocation among all
@@ -124,7 +121,6 @@ impl WatchedService {
         it.map_or_else(|| name.into(), Rc::clone)
     }
 
-    /// Subscribes a stream to changes.
     pub fn subscribe(&self, signal: &Rc<ChangeSignal>) {
         let mut streams = self.streams.borrow_mut();
         if streams.len() == streams.capacity() {
@@ -180,13 +176,13 @@ async fn watch_loop(
                 after = view.revision;
                 let earlier = service.state();
                 let state = ServiceState::new(&key, view, &names, earlier.as_deref());
-                if service.since.get() == 0 {
-                    service.since.set(state.revision());
+                if service.first_seen_ms.get() == 0 {
+                    service.first_seen_ms.set(state.revision());
                 }
                 *service.state.borrow_mut() = Some(Rc::new(state));
                 service.notify();
             }
-            CallResult::Rejected(refused) if refused.reason == ErrorKind::Invalid => {
+            CallResult::Rejected(rejection) if rejection.reason == ErrorKind::Invalid => {
                 service.is_invalid.set(true);
                 return service.notify();
             }
@@ -211,14 +207,14 @@ mod tests {
         let waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
         let run = executor::run(async {
             let services = ServiceCache::new(ShardClient::new(waker), ResourceNames::new("nacos"));
-            let follow = |number: usize| {
+            let watch = |number: usize| {
                 services.watch(&ServiceKey::new("public", "g", &number.to_string()).unwrap())
             };
             let all: Result<Vec<_>, TooManyServicesError> =
-                (0..SERVICES_PER_CORE_MAX).map(follow).collect();
+                (0..SERVICES_PER_CORE_MAX).map(watch).collect();
             let all = all.expect("there is room");
-            assert!(follow(SERVICES_PER_CORE_MAX).is_err(), "one too many");
-            assert!(follow(0).is_ok(), "one that is followed already");
+            assert!(watch(SERVICES_PER_CORE_MAX).is_err(), "one too many");
+            assert!(watch(0).is_ok(), "one that is followed already");
             drop(all);
             assert_eq!(services.len(), 0);
         });

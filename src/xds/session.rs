@@ -22,14 +22,13 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// The state of one xDS stream.
 pub struct Session {
     pub xds: Rc<Xds>,
     pub protocol: Protocol,
     /// The resource type, if the method serves only one.
     pub fixed_type: Option<&'static str>,
     pub signal: Rc<ChangeSignal>,
-    pub reader: StreamAccess,
+    pub access: StreamAccess,
     pub watches: Vec<Watch>,
     /// The client is a gRPC library, which honours only locality weights.
     pub is_grpc: bool,
@@ -38,8 +37,7 @@ pub struct Session {
     /// The route entries whose rules have a service as destination, by service id.
     route_uses: HashMap<u64, HashSet<EntryRef, ahash::RandomState>, ahash::RandomState>,
     /// The last processed change of the service list; `None` without a wildcard subscription.
-    seen: Option<u64>,
-    /// The client has subscribed to routes.
+    last_list_change: Option<u64>,
     has_routes: bool,
     /// An update is being withheld, because this node has just started.
     pub is_withholding: Cell<bool>,
@@ -94,19 +92,19 @@ impl Session {
     pub fn new(
         xds: Rc<Xds>,
         (protocol, fixed_type): (Protocol, Option<&'static str>),
-        reader: StreamAccess,
+        access: StreamAccess,
     ) -> Self {
         Self {
             xds,
             protocol,
             fixed_type,
             signal: Rc::default(),
-            reader,
+            access,
             watches: Vec::new(),
             is_grpc: false,
             uses: HashMap::default(),
             route_uses: HashMap::default(),
-            seen: None,
+            last_list_change: None,
             has_routes: false,
             is_withholding: Cell::new(false),
             cluster_names: ClusterNames::default(),
@@ -117,7 +115,12 @@ impl Session {
 
     /// Subscribes to a resource. `service` is set for wildcard entries; otherwise it is parsed from
     /// the name.
-    pub fn add(&mut self, at: usize, name: &str, service: Option<ServiceKey>) -> Outcome<()> {
+    pub fn add(
+        &mut self,
+        watch_index: usize,
+        name: &str,
+        service: Option<ServiceKey>,
+    ) -> Outcome<()> {
         let resources: usize = self.watches.iter().map(|watch| watch.entries.len()).sum();
         if resources >= RESOURCES_PER_STREAM_MAX {
             self.xds.metrics.inc(Counter::LimitXdsResources);
@@ -131,15 +134,15 @@ impl Session {
         let key = shared.unwrap_or_else(|| name.into());
         if let Some(service) = &service {
             self.subscribe(service);
-            self.uses.entry(service.id).or_default().add((at, Rc::clone(&key)));
+            self.uses.entry(service.id).or_default().add((watch_index, Rc::clone(&key)));
         }
-        self.watches[at].dirty.insert(Rc::clone(&key));
-        self.watches[at].entries.insert(Rc::clone(&key), Entry::new(service, is_wildcard));
-        if self.watches[at].kind == Kind::Routes {
+        self.watches[watch_index].dirty.insert(Rc::clone(&key));
+        self.watches[watch_index].entries.insert(Rc::clone(&key), Entry::new(service, is_wildcard));
+        if self.watches[watch_index].kind == Kind::Routes {
             if !std::mem::replace(&mut self.has_routes, true) {
                 self.xds.rules.subscribe(&self.signal);
             }
-            self.watch_destinations(at, &key)?;
+            self.watch_destinations(watch_index, &key)?;
         }
         Ok(())
     }
@@ -156,12 +159,12 @@ impl Session {
         let Some(service) = xds.names.service(key) else { return Ok(()) };
         let Some(rules) = xds.rules.get(&service) else { return Ok(()) };
         for host in rules.destinations() {
-            let Some(to) = xds.rules.service(host, service.namespace()) else { continue };
-            let to = self.service(&to)?;
-            self.subscribe(&to);
-            if self.route_uses.entry(to.id).or_default().insert((at, Rc::clone(key))) {
+            let Some(destination) = xds.rules.service(host, service.namespace()) else { continue };
+            let destination = self.service(&destination)?;
+            self.subscribe(&destination);
+            if self.route_uses.entry(destination.id).or_default().insert((at, Rc::clone(key))) {
                 let destinations = &mut self.watches[at].destinations;
-                destinations.entry(Rc::clone(key)).or_default().push(to);
+                destinations.entry(Rc::clone(key)).or_default().push(destination);
             }
         }
         Ok(())
@@ -186,7 +189,6 @@ impl Session {
         }
     }
 
-    /// Unsubscribes from a resource.
     pub fn remove(&mut self, at: usize, key: &str) {
         let Some(entry) = self.watches[at].remove(key) else { return };
         if let Some(service) = entry.service {
@@ -216,15 +218,14 @@ impl Session {
         }
     }
 
-    /// Starts the wildcard subscription of a type.
     pub fn add_all(&mut self, at: usize) -> Outcome<()> {
         self.watches[at].is_wildcard = true;
-        if self.seen.is_none() {
-            self.seen = Some(self.xds.directory.list().latest());
-            self.xds.directory.subscribe(&self.signal);
+        if self.last_list_change.is_none() {
+            self.last_list_change = Some(self.xds.catalog.list().latest());
+            self.xds.catalog.subscribe(&self.signal);
         }
         if matches!(self.watches[at].kind, Kind::Cluster | Kind::ServiceEntry) {
-            let names: Vec<_> = self.xds.directory.list().names.iter().cloned().collect();
+            let names: Vec<_> = self.xds.catalog.list().names.iter().cloned().collect();
             for key in names {
                 self.add(at, key.text(), Some(key.clone()))?;
             }
@@ -232,7 +233,6 @@ impl Session {
         Ok(())
     }
 
-    /// Ends the wildcard subscription of a type.
     pub fn remove_all(&mut self, at: usize) {
         self.watches[at].is_wildcard = false;
         let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_wildcard);
@@ -270,10 +270,10 @@ impl Session {
     }
 
     fn sync_wildcards(&mut self) -> Outcome<()> {
-        let Some(seen) = self.seen else { return Ok(()) };
+        let Some(seen) = self.last_list_change else { return Ok(()) };
         let xds = Rc::clone(&self.xds);
-        let list = xds.directory.list();
-        self.seen = Some(list.latest());
+        let list = xds.catalog.list();
+        self.last_list_change = Some(list.latest());
         let changes: Option<Vec<_>> = list.since(seen).map(|all| all.cloned().collect());
         let is_wildcard = |watch: &Watch| {
             watch.is_wildcard && matches!(watch.kind, Kind::Cluster | Kind::ServiceEntry)
@@ -316,7 +316,7 @@ impl Session {
         if service.is_invalid() {
             return Lookup::Absent;
         }
-        if !self.reader.may_read(&for_service(&service.key)) {
+        if !self.access.may_read(&for_service(&service.key)) {
             // Keep what was sent, so that replacing a role in two steps does not remove a proxy's
             // clusters in between.
             return if entry.sent.is_some() { Lookup::Unknown } else { Lookup::Absent };
@@ -342,8 +342,8 @@ impl Session {
             Kind::Routes => return self.routes(key, &service.key),
             Kind::ServiceEntry => {
                 let is_displaced =
-                    self.xds.directory.list().is_displaced(&self.xds.names, &service.key);
-                let entry = state.entry(&self.xds.names, service.since(), is_displaced);
+                    self.xds.catalog.list().is_displaced(&self.xds.names, &service.key);
+                let entry = state.entry(&self.xds.names, service.first_seen_ms(), is_displaced);
                 entry.map(|entry| match self.protocol {
                     Protocol::Delta => Rc::clone(&entry.bare),
                     _ => Rc::clone(&entry.wrapped),
@@ -357,21 +357,23 @@ impl Session {
     /// The routes for a service: to its cluster, or to the destinations of its rules.
     fn routes(&self, name: &Rc<str>, service: &ServiceKey) -> Lookup {
         let is_pending = Cell::new(false);
-        let cluster = |to: &ServiceKey| {
+        let cluster = |destination: &ServiceKey| {
             if self.xds.names.target(name) == RouteTarget::Plain {
-                return self.xds.names.host(to);
+                return self.xds.names.host(destination);
             }
-            if !self.reader.may_read(&for_service(to)) {
-                return self.hidden_cluster(to);
+            if !self.access.may_read(&for_service(destination)) {
+                return self.hidden_cluster(destination);
             }
-            let state = self.xds.services.get(to).and_then(|service| service.state());
+            let state = self.xds.services.get(destination).and_then(|service| service.state());
             is_pending.set(is_pending.get() || state.is_none());
-            state.map(|state| (*self.cluster_names.get(to, &state)).to_owned()).unwrap_or_default()
+            state
+                .map(|state| (*self.cluster_names.get(destination, &state)).to_owned())
+                .unwrap_or_default()
         };
         let routes = match self.xds.rules.get(service) {
             Some(rules) => rules.routes(|host| {
-                let to = self.xds.rules.service(host, service.namespace());
-                to.map_or_else(|| host.to_owned(), |to| cluster(&to))
+                let destination = self.xds.rules.service(host, service.namespace());
+                destination.map_or_else(|| host.to_owned(), |destination| cluster(&destination))
             }),
             None => routes::to_cluster(&cluster(service)),
         };
@@ -398,7 +400,7 @@ impl Session {
                     || !watch.dirty.is_empty()
                     || !watch.removed.is_empty()
                     || !watch.initial_versions.is_empty();
-                let is_loaded = !watch.is_wildcard || self.xds.directory.list().is_loaded;
+                let is_loaded = !watch.is_wildcard || self.xds.catalog.list().is_loaded;
                 if watch.kind != kind || !is_due || !is_loaded {
                     continue;
                 }
@@ -426,7 +428,7 @@ impl Session {
         let mut has_changed = watch.must_respond || !watch.removed.is_empty();
         for key in std::mem::take(&mut watch.dirty) {
             let Some(entry) = watch.entries.get(&key) else { continue };
-            let is_owed = entry.must_send;
+            let must_send = entry.must_send;
             let current = match self.resolve(watch, &key, entry) {
                 // The service sends a notification once its state is known.
                 Lookup::Unknown => continue,
@@ -435,7 +437,7 @@ impl Session {
             };
             let previous = watch.set_sent(&key, current.clone());
             let version = |it: &Option<Rc<Resource>>| it.as_ref().map(|it| it.version);
-            if version(&previous) == version(&current) && (current.is_some() || !is_owed) {
+            if version(&previous) == version(&current) && (current.is_some() || !must_send) {
                 continue;
             }
             has_changed = true;
@@ -451,7 +453,7 @@ impl Session {
         let may_name_clusters = watch.kind == Kind::Cluster && watch.is_wildcard;
         let must_wait =
             self.xds.is_warming_up() || (may_name_clusters && !self.withholding_left().is_zero());
-        if watch.initial_sum.is_some_and(|known| known != watch.sum) && must_wait {
+        if watch.initial_sum.is_some_and(|sum| sum != watch.sum) && must_wait {
             // The client has a resource that this node does not have yet, or has under another
             // name.
             self.is_withholding.set(true);
@@ -478,19 +480,19 @@ impl Session {
             && let Some(key) = watch.dirty.pop_first()
         {
             let Some(entry) = watch.entries.get(&key) else { continue };
-            let is_owed = entry.must_send;
+            let is_required = entry.must_send;
             match self.resolve(watch, &key, entry) {
                 // The service sends a notification once its state is known.
                 Lookup::Unknown => {}
                 Lookup::Absent => {
                     let previous =
                         watch.set_sent(&key, None).map(|previous| Rc::clone(&previous.name));
-                    removed.extend(previous.or(is_owed.then_some(key)));
+                    removed.extend(previous.or(is_required.then_some(key)));
                 }
                 Lookup::Present(current) => {
                     let initial = watch.initial_versions.remove(&current.name);
                     let is_same = |previous: &Rc<Resource>| previous.version == current.version;
-                    let is_unchanged = entry.sent.as_ref().is_some_and(is_same) && !is_owed;
+                    let is_unchanged = entry.sent.as_ref().is_some_and(is_same) && !is_required;
                     let previous = watch.set_sent(&key, Some(Rc::clone(&current)));
                     if is_unchanged || initial == Some(current.version) {
                         continue;
@@ -509,8 +511,8 @@ impl Session {
             self.remove_stale(watch, &mut removed);
         }
         let is_delta = self.protocol == Protocol::Delta;
-        let is_owed = std::mem::take(&mut watch.must_respond);
-        if resources.is_empty() && !(is_delta && (is_owed || !removed.is_empty())) {
+        let is_required = std::mem::take(&mut watch.must_respond);
+        if resources.is_empty() && !(is_delta && (is_required || !removed.is_empty())) {
             return None;
         }
         Some(self.encode(watch, resources, removed))

@@ -46,7 +46,6 @@ impl ChangeSignal {
         }
     }
 
-    /// Ready as soon as something has changed.
     pub fn poll(&self, cx: &mut Context<'_>) -> Poll<Changes> {
         if self.services.borrow().is_empty() && !self.names.get() && !self.rules.get() {
             *self.waker.borrow_mut() = Some(cx.waker().clone());

@@ -6,7 +6,6 @@ use nacre_proto::xds::istio::{RESOURCE, SERVICE_ENTRY};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 
-/// The protocol of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     /// xDS, state of the world: for some types, a response replaces all of the client's resources.
@@ -63,7 +62,6 @@ impl Kind {
         !matches!(self, Self::Endpoints | Self::Routes)
     }
 
-    /// Whether the type supports wildcard subscriptions.
     pub fn has_wildcard(self) -> bool {
         self.needs_full_state()
     }
@@ -97,7 +95,6 @@ impl Entry {
     }
 }
 
-/// A client's subscription to one resource type.
 #[derive(Default)]
 pub struct Watch {
     /// The type URL as the client sent it.
@@ -142,8 +139,8 @@ impl Watch {
     /// Records the resource that was sent for an entry. Returns the previous one.
     pub fn set_sent(&mut self, key: &str, sent: Option<Rc<Resource>>) -> Option<Rc<Resource>> {
         let entry = self.entries.get_mut(key)?;
-        let number = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);
-        let sum = self.sum.0.wrapping_sub(number(&entry.sent)).wrapping_add(number(&sent));
+        let version = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);
+        let sum = self.sum.0.wrapping_sub(version(&entry.sent)).wrapping_add(version(&sent));
         self.sum = Version(sum);
         entry.must_send = false;
         std::mem::replace(&mut entry.sent, sent)
@@ -159,7 +156,6 @@ impl Watch {
         Some(entry)
     }
 
-    /// Marks all entries for re-evaluation.
     pub fn mark_all_dirty(&mut self) {
         self.dirty.extend(self.entries.keys().cloned());
     }

@@ -28,7 +28,6 @@ const WILDCARD: &str = "*";
 type Outcome<T> = Result<T, RpcError>;
 
 impl Session {
-    /// Handles a request of the client.
     pub fn on_request(&mut self, message: &[u8]) -> Outcome<()> {
         match self.protocol {
             Protocol::Sotw => {
@@ -167,8 +166,8 @@ impl Session {
             }
             if self.watches[at].kind == Kind::Cluster {
                 let named: HashSet<&str> = subscribe.iter().map(String::as_str).collect();
-                let known = self.watches[at].initial_versions.keys();
-                let unnamed = known.filter(|name| !named.contains(&***name));
+                let initial = self.watches[at].initial_versions.keys();
+                let unnamed = initial.filter(|name| !named.contains(&***name));
                 unnamed.for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
             }
         }

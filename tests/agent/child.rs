@@ -1,7 +1,7 @@
 //! The child process.
 
 use crate::agent::support::{
-    assert_contains, children, delete, is_root, listed, publish, start, wait_listed,
+    assert_contains, children, delete, is_root, listed_ports, publish, start, wait_listed,
 };
 use nacre_testkit::agent::{APPLICATION, send_signal};
 use nacre_testkit::http;
@@ -30,7 +30,7 @@ fn documented_command_line_works() {
         server.address()
     ));
     agent.wait_problem("orders.yaml does not exist");
-    assert_eq!((agent.events("child_started"), listed(&server)), (0, vec![]));
+    assert_eq!((agent.events("child_started"), listed_ports(&server)), (0, vec![]));
     publish(&server, "orders.yaml", "a: 1");
     wait_listed(&server, &[port]);
     assert_eq!(home.read("seen"), "a: 1");
@@ -44,10 +44,10 @@ fn the_childs_exit_ends_the_agent_and_the_registration() {
     wait_listed(&server, &[1]);
     until("the child has started", || home.path("up").exists());
     agent.signal(Signal::USR1);
-    assert_contains(&agent.exits(7), "deregistered");
+    assert_contains(&agent.assert_exit(7), "deregistered");
     wait_listed(&server, &[]);
-    home.start(&format!("{line} sh -c 'kill -9 $$'")).exits(137);
-    assert_contains(&home.start(&format!("{line} ./missing")).exits(127), "./missing");
+    home.start(&format!("{line} sh -c 'kill -9 $$'")).assert_exit(137);
+    assert_contains(&home.start(&format!("{line} ./missing")).assert_exit(127), "./missing");
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_forked_process_that_ignores_the_stop_signal_is_killed() {
     let mut agent = home.start("--config a --stop-timeout 200ms -- sh -c 'sh stubborn & wait'");
     until("the process has started", || home.read("pid").ends_with('\n'));
     agent.signal(Signal::TERM);
-    assert_contains(&agent.exits(0), "killing the child");
+    assert_contains(&agent.assert_exit(0), "killing the child");
     let stat = format!("/proc/{}/stat", home.read("pid").trim());
     until("the process has ended", || {
         fs::read_to_string(&stat).map_or(true, |it| it.contains(") Z"))
@@ -65,7 +65,7 @@ fn a_forked_process_that_ignores_the_stop_signal_is_killed() {
 }
 
 #[test]
-fn as_pid_1_it_reaps_orphans_and_stops_on_sigterm() {
+fn agent_as_pid_1_reaps_orphans_and_stops_on_sigterm() {
     if !is_root() {
         return;
     }
@@ -76,7 +76,7 @@ fn as_pid_1_it_reaps_orphans_and_stops_on_sigterm() {
     let init = children(agent.pid())[0];
     until("the orphan is reaped", || children(init).len() == 1);
     send_signal(init, Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn the_environment_is_read_in_the_format_of_its_config() {
         ("d", "text", "a: [1]\nb.c: 2", "A=[1] B_C=2"),
     ] {
         let mut agent = publish_as(data_id, kind, content);
-        agent.exits(0);
+        agent.assert_exit(0);
         let output = agent.stdout();
         let mut seen: Vec<_> = output.lines().filter_map(|it| it.strip_prefix("APP_")).collect();
         seen.sort_unstable();

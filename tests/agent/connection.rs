@@ -27,7 +27,7 @@ fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
     output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
 }
 
-/// Returns a home whose commands log in as the new administrator.
+/// Returns a test directory whose commands log in as the new administrator.
 pub fn create_admin(server: &Server) -> Home {
     let mut home = Home::new(&server.address());
     home.write("password", PASSWORD);
@@ -43,7 +43,7 @@ fn put(home: &Home, content: &str) -> Option<String> {
 }
 
 #[test]
-fn it_fails_over_from_a_frozen_server() {
+fn agent_fails_over_from_a_frozen_server() {
     let cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
     let home = Home::new(&format!("127.0.0.1:{},{}", free_port(), addresses.join(",")));
@@ -67,11 +67,11 @@ fn it_fails_over_from_a_frozen_server() {
     home.wait_for("a", "2");
     until("the instance is registered again", || agent.events("registered") > registrations);
     agent.signal(Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
 }
 
 #[test]
-fn it_logs_in_again_when_its_token_expires() {
+fn agent_logs_in_again_when_its_token_expires() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
     let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
     let home = create_admin(&server);
@@ -105,7 +105,7 @@ fn supports_tls_context_path_and_token_rotation() {
     home.environment.push(("NACRE_CA_FILE", certificates.path("authority")));
     home.environment.push(("NACRE_CONTEXT_PATH", "/registry".to_owned()));
     until("the config is published", || put(&home, "1").is_some());
-    home.start("--file a=a --once 90s --timeout 30s").exits(0);
+    home.start("--file a=a --once 90s --timeout 30s").assert_exit(0);
     assert_eq!(home.read("a"), "1");
 
     home.write("token", "invalid");
@@ -177,12 +177,12 @@ fn throttle(listener: TcpListener, target: SocketAddr) {
 }
 
 #[test]
-fn a_config_that_takes_longer_than_the_timeout_arrives() {
+fn slow_config_download_may_exceed_the_timeout() {
     let (server, proxy) = (Server::start(), Port::open());
     let content = "x".repeat(800_000);
     publish(&server, "a", &content);
     throttle(proxy.listener().unwrap(), server.grpc_address());
     let home = Home::new(&format!("127.0.0.1:{}", proxy.number() - 1_000));
-    home.start("--file a=a --once 90s").exits(0);
+    home.start("--file a=a --once 90s").assert_exit(0);
     assert!(home.read("a") == content);
 }

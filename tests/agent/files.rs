@@ -28,7 +28,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
     let content = |round: u8| char::from(b'a' + round).to_string().repeat(300_000);
     let line = "--file a=a --debounce 0";
     publish(&server, "a", &content(0));
-    home.start(&format!("{line} --once")).exits(0);
+    home.start(&format!("{line} --once")).assert_exit(0);
     let path = home.path("a");
     let reader = Load::start(move || {
         let bytes = fs::read(&path).unwrap();
@@ -48,7 +48,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
     until("the validation begins", || home.path("began").exists());
     agent.kill();
     assert_ne!(home.read("a"), content(9));
-    home.start(&format!("{line} --once")).exits(0);
+    home.start(&format!("{line} --once")).assert_exit(0);
     reader.finish();
     assert_eq!(home.read("a"), content(9));
     assert_eq!(names(&home), ["a", "began", "hold"]);
@@ -75,7 +75,7 @@ fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
     home.write(".nacre-new-0123abcd.a.yaml", "new");
     home.write(".nacre-reload.a.yaml", "");
     publish(&server, "a", "old");
-    home.start("--file a=a.yaml --once --reload 'rm began path seen'").exits(0);
+    home.start("--file a=a.yaml --once --reload 'rm began path seen'").assert_exit(0);
     assert_eq!(names(&home), ["a.yaml", "hold"]);
     assert!(!directory.exists());
 
@@ -102,7 +102,7 @@ fn a_replaced_file_keeps_its_acl_and_inherits_none() {
     home.write("d/without", "old");
     setxattr(home.path("with"), ACCESS, &acl, XattrFlags::empty()).unwrap();
     setxattr(home.path("d"), "system.posix_acl_default", &acl, XattrFlags::empty()).unwrap();
-    home.start("--file a=with --file a=d/without --once").exits(0);
+    home.start("--file a=with --file a=d/without --once").assert_exit(0);
     let read = |name| {
         assert_eq!(home.read(name), "new");
         let mut buffer = [0; 100];
@@ -144,13 +144,13 @@ fn quick_changes_cause_few_reloads_and_the_last_content_wins() {
     let never_quiet = home.start("--file a=c --debounce 1h --debounce-max 100ms");
     home.wait_for("seen", "00");
     never_quiet.wait_status("/files/0/state", "current");
-    let (began, before) = (Instant::now(), agent.events("reloaded"));
+    let (started_at, before) = (Instant::now(), agent.events("reloaded"));
     for number in 1..=100 {
         publish(&server, "a", &number.to_string());
     }
     home.wait_for("seen", "100100");
     let reloads = u128::from(agent.events("reloaded") - before);
-    assert!(reloads <= 2 + began.elapsed().as_millis() / 500, "{reloads} reloads");
+    assert!(reloads <= 2 + started_at.elapsed().as_millis() / 500, "{reloads} reloads");
     home.wait_for("c", "100");
 }
 
@@ -197,10 +197,10 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
     let mut agent = home.start("--file a=a --reload false");
     agent.wait_problem("exit status: 1");
     agent.kill();
-    home.start(&format!("{line} --once")).exits(0);
+    home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!(home.read("seen"), "2");
     // Equal content: nothing happens.
-    home.start("--file a=a --once --validate false --reload false").exits(0);
+    home.start("--file a=a --once --validate false --reload false").assert_exit(0);
 }
 
 #[test]
@@ -240,19 +240,23 @@ fn once_writes_files_and_dry_run_only_prints() {
     let expected = "10 \u{e4} $(touch x) 127.0.0.1:3 127.0.0.2:1 [::1]:2\n";
     let line = "--config p --watch orders --template t.html=link";
     let mut dry = home.start(&format!("{line} --dry-run"));
-    dry.exits(0);
+    dry.assert_exit(0);
     assert_eq!((&*dry.stdout(), names(&home)), (expected, vec!["t.html".to_owned()]));
 
     home.write("real", "old");
     symlink("real", home.path("link")).unwrap();
-    home.start(&format!("{line} --once --mode 0604 --validate 'grep -q ::1 $NACRE_FILE'")).exits(0);
+    home.start(&format!("{line} --once --mode 0604 --validate 'grep -q ::1 $NACRE_FILE'"))
+        .assert_exit(0);
     assert_eq!(home.read("real"), expected);
     assert_eq!(fs::metadata(home.path("real")).unwrap().mode() & 0o777, 0o604);
     assert_eq!(names(&home), ["link", "real", "t.html"]);
 
-    let log = home.start(&format!("{line} --dry-run --min-instances 4")).exits(1);
+    let log = home.start(&format!("{line} --dry-run --min-instances 4")).assert_exit(1);
     assert_contains(&log, "has 3 healthy instances, fewer than the minimum of 4");
-    assert_contains(&home.start("--file missing=m --once 300ms").exits(1), "not complete after");
+    assert_contains(
+        &home.start("--file missing=m --once 300ms").assert_exit(1),
+        "not complete after",
+    );
 }
 
 #[test]
@@ -283,13 +287,13 @@ fn an_empty_output_and_an_invalid_address_do_not_reach_a_file() {
     wait_listed(&server, &[0, 1]);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     symlink("missing/real", home.path("link")).unwrap();
-    home.start("--watch orders --template t=link --once").exits(0);
+    home.start("--watch orders --template t=link --once").assert_exit(0);
     assert_eq!(home.read("missing/real"), "127.0.0.1:1");
 
     home.write("t", " \n");
     home.start("--watch orders --template t=link").wait_problem("output is empty");
     assert_eq!(home.read("link"), "127.0.0.1:1");
-    home.start("--watch orders --template t=link --allow-empty --once").exits(0);
+    home.start("--watch orders --template t=link --allow-empty --once").assert_exit(0);
     assert_eq!(home.read("link"), " \n");
 }
 
@@ -300,19 +304,19 @@ fn the_cache_keeps_the_last_accepted_content() {
     for data_id in ["a", "b"] {
         publish(&server, data_id, "good");
     }
-    home.start(&format!("{line} --once")).exits(0);
+    home.start(&format!("{line} --once")).assert_exit(0);
     publish(&server, "a", "bad");
     delete(&server, "b");
     let mut agent = home.start(line);
     agent.wait_problem("validation failed");
     agent.wait_problem("does not exist");
     agent.signal(Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
 
     server.kill();
     for name in ["a", "b"] {
         home.remove(name);
     }
-    home.start(&format!("{line} --once")).exits(0);
+    home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!([home.read("a"), home.read("b")], ["good", "good"]);
 }

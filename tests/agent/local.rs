@@ -82,7 +82,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
     };
     let (line, cache) = ("--cache cache --file a=a", relocate(FIXTURE));
     write(&cache, 0o600);
-    home.start(&format!("{line} --once")).exits(0);
+    home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!(home.read("a"), "size: 1\n");
 
     home.write("a", "newer than the cache");
@@ -92,7 +92,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
     assert_eq!(agent.status()["age_seconds"], 0);
     assert_eq!(hosts(http)[0]["metadata"]["zone"], "a");
     agent.signal(Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
     assert_eq!([home.read("a"), home.read("cache")], ["newer than the cache", &*cache]);
 
     home.remove("a");

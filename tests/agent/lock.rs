@@ -2,7 +2,7 @@
 
 use crate::agent::connection::{AUTHENTICATION, PASSWORD, create_admin};
 use crate::agent::support::{assert_contains, children};
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
     AcquireLockResponse, GetLockRequest, GetLockResponse, Key, RenewLockResponse,
@@ -72,9 +72,9 @@ fn start() -> (Server, Home) {
 
 fn state(server: &Server, name: &str) -> GetLockResponse {
     let path = "/nacre.lock.v1.LockService/GetLock";
-    let mut call = Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+    let mut call = GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
     call.send(&GetLockRequest { key: Some(Key { name: name.into(), ..Key::default() }) }).unwrap();
-    call.end().unwrap();
+    call.half_close().unwrap();
     call.next(WAIT).unwrap()
 }
 
@@ -133,7 +133,7 @@ fn commands_run_one_at_a_time_in_order() {
     let mut locks = vec![home.lock("job --lease 5m -- sh hold")];
     wait_lines(&home, "grants", 1);
     for wait in ["0", "200ms"] {
-        let log = home.lock(&format!("job -w {wait} --timeout 30s -- touch ran")).exits(75);
+        let log = home.lock(&format!("job -w {wait} --timeout 30s -- touch ran")).assert_exit(75);
         assert_contains(&log, "lock job was not acquired: it is held by another owner");
     }
     for waiter in 1..=3 {
@@ -143,12 +143,12 @@ fn commands_run_one_at_a_time_in_order() {
     }
     let mut cancelled = locks.remove(2);
     cancelled.signal(Signal::TERM);
-    cancelled.exits(128 + 15);
+    cancelled.assert_exit(128 + 15);
     assert_eq!(home.read("order"), "");
     let first = state(&server, "job").holder.unwrap().fencing_token;
 
     home.write("done", "");
-    locks.iter_mut().for_each(|lock| drop(lock.exits(0)));
+    locks.iter_mut().for_each(|lock| drop(lock.assert_exit(0)));
     assert_eq!(home.read("order"), "1\n3\n");
     let token = |line: &str| line.strip_prefix("job ").unwrap().parse().unwrap();
     let tokens: Vec<u64> = home.read("grants").lines().map(token).collect();
@@ -171,11 +171,11 @@ fn reports_exit_codes_and_forwards_signals() {
         ("job --stop-timeout 16s -- true", 3, "at most half of --lease"),
         (&long_name, 3, "expected 1 to 512 bytes"),
     ] {
-        assert_contains(&home.lock(line).exits(code), message);
+        assert_contains(&home.lock(line).assert_exit(code), message);
         assert_eq!(state(&server, "job").holder, None, "{line}");
     }
     let line = format!("job -s 127.0.0.1:{} -w 0 --timeout 100ms -- true", free_port());
-    assert_contains(&home.lock(&line).exits(69), "was not acquired");
+    assert_contains(&home.lock(&line).assert_exit(69), "was not acquired");
 
     let traps = r#"for s in HUP INT QUIT USR1 USR2 TERM; do trap "echo $s >> signals" $s; done"#;
     home.write("traps", format!("{traps}; . ./hold; exit 5"));
@@ -189,10 +189,10 @@ fn reports_exit_codes_and_forwards_signals() {
     assert_eq!(home.read("signals"), "HUP\nINT\nQUIT\nUSR1\nUSR2\nTERM\n");
     assert!(state(&server, "job").holder.is_some());
     home.write("done", "");
-    lock.exits(5);
+    lock.assert_exit(5);
 
     home.wrapper.push("nohup");
-    home.lock("job -- sh -c 'kill -HUP $$; exit 4'").exits(4);
+    home.lock("job -- sh -c 'kill -HUP $$; exit 4'").assert_exit(4);
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn the_command_can_use_the_terminal() {
     home.write("terminal.py", TERMINAL);
     home.write("ask", "trap 'exit 9' INT; echo 'name?'; read name; echo hello $name; . ./hold");
     home.wrapper.extend(["python3", "terminal.py"]);
-    home.lock("job -- sh ask").exits(9);
+    home.lock("job -- sh ask").assert_exit(9);
     assert_eq!(state(&server, "job").holder, None);
 }
 
@@ -209,7 +209,7 @@ fn the_command_can_use_the_terminal() {
 fn leftover_descendants_end_before_the_release() {
     let (server, home) = start();
     home.write("leave", "sh stubborn daemon & until [ -s pids ]; do sleep 0.05; done");
-    home.lock("job --stop-timeout 100ms -- sh leave").exits(0);
+    home.lock("job --stop-timeout 100ms -- sh leave").assert_exit(0);
     assert!(!is_running(&home));
     assert_eq!(state(&server, "job").holder, None);
 }
@@ -219,7 +219,10 @@ fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
     let mock = Mock::start(8_000, Duration::ZERO);
     let mut lock = mock.run_stubborn("--lease 8s --stop-timeout 3s");
     mock.status.store(14, SeqCst);
-    assert_contains(&lock.exits(76), "lock job was lost: its lease could not be renewed in time");
+    assert_contains(
+        &lock.assert_exit(76),
+        "lock job was lost: its lease could not be renewed in time",
+    );
     assert!(!is_running(&mock.home));
     assert_eq!(mock.home.read("signals"), "term\nterm\n");
 }
@@ -236,9 +239,9 @@ fn a_stopped_holder_loses_its_command_before_the_next_one_starts() {
     let session = || rustix::process::getsid(Pid::from_raw(watchdog as i32)).unwrap();
     until("the watchdog has left the process group", || session() != group);
     kill_process_group(group, Signal::STOP).unwrap();
-    home.lock("job -- sh -c '! test -e /proc/$(cat pids)'").exits(0);
+    home.lock("job -- sh -c '! test -e /proc/$(cat pids)'").assert_exit(0);
     first.signal(Signal::CONT);
-    assert_contains(&first.exits(76), "could not be renewed in time");
+    assert_contains(&first.assert_exit(76), "could not be renewed in time");
 }
 
 #[test]
@@ -252,7 +255,7 @@ fn killing_either_process_ends_all_descendants() {
     let mock = start();
     let mut lock = mock.run_stubborn(flags);
     send_signal(children(lock.pid())[0], Signal::KILL);
-    assert_contains(&lock.exits(76), "the watchdog process was killed");
+    assert_contains(&lock.assert_exit(76), "the watchdog process was killed");
     assert!(!is_running(&mock.home));
 }
 
@@ -264,7 +267,7 @@ fn a_revoked_grant_kills_the_command_immediately() {
     mock.home.wrapper.extend(["sh", "wrapper"]);
     let mut lock = mock.run_stubborn("--lease 6s");
     mock.status.store(5, SeqCst);
-    assert_contains(&lock.exits(76), "the server no longer has this grant");
+    assert_contains(&lock.assert_exit(76), "the server no longer has this grant");
     assert!(!is_running(&mock.home));
     assert_eq!(mock.home.read("signals"), "");
     mock.home.write("done", "");
@@ -272,9 +275,9 @@ fn a_revoked_grant_kills_the_command_immediately() {
 }
 
 #[test]
-fn a_lease_counts_from_the_request() {
+fn lease_starts_when_the_request_is_sent() {
     let mock = Mock::start(1_000, Duration::from_millis(700));
-    mock.home.lock("job --lease 1s -w 0 --timeout 1s -- touch ran").exits(69);
+    mock.home.lock("job --lease 1s -w 0 --timeout 1s -- touch ran").assert_exit(69);
     assert!(!mock.home.path("ran").exists());
 }
 
@@ -301,8 +304,8 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
     until("the lease is renewed", || renewals(&holder) > before);
     assert_eq!(home.read("grants").lines().count(), 1);
     home.write("done", "");
-    holder.exits(0);
-    waiter.exits(0);
+    holder.assert_exit(0);
+    waiter.assert_exit(0);
     assert_eq!(home.read("grants").lines().count(), 2);
 }
 
@@ -313,9 +316,9 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let mut home = prepare(create_admin(&server));
     wait_for_locks(&home);
     home.write("password", "wrong");
-    let log = home.lock("job --password-file password -- true").exits(77);
+    let log = home.lock("job --password-file password -- true").assert_exit(77);
     assert_contains(&log, "check the user, the password");
-    let log = Home::new(&server.address()).lock("job -- true").exits(77);
+    let log = Home::new(&server.address()).lock("job -- true").assert_exit(77);
     assert_contains(&log, "the server requires authentication");
 
     home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
@@ -332,8 +335,8 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let mut waiter = Home::new(&server.address());
     waiter.environment.push(("NACRE_TOKEN", token.as_str().unwrap().into()));
     // The wait ends with the token, while the lock is still held.
-    waiter.lock("job -- true").exits(77);
+    waiter.lock("job -- true").assert_exit(77);
 
     home.write("done", "");
-    lock.exits(0);
+    lock.assert_exit(0);
 }

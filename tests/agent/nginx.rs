@@ -67,7 +67,7 @@ impl Nginx {
         old.signal(Signal::TERM);
         self.wait_for(&[port]);
         old.signal(Signal::TERM);
-        old.exits(0);
+        old.assert_exit(0);
         (new, port)
     }
 }

@@ -18,7 +18,7 @@ fn a_node_without_a_quorum_creates_files_but_replaces_none() {
     let (home, http) = (Home::new(&cluster.nodes[0].address()), free_port());
     home.write("t", "<{{ configs.a }}>");
     let files = "--group g --config a --file a=plain --template t=rendered --timeout 1s";
-    home.start(&format!("{files} --cache cache --once")).exits(0);
+    home.start(&format!("{files} --cache cache --once")).assert_exit(0);
     // The cache records that b is absent, as if the quorum had deleted what this node still has.
     let local = format!("--group g --config b --cache local --http 127.0.0.1:{http}");
     let agent = home.start(&local);
@@ -31,7 +31,7 @@ fn a_node_without_a_quorum_creates_files_but_replaces_none() {
     // As if the quorum had sent v2, and the agent was killed before it wrote its cache.
     home.write("plain", "v2");
     home.write("rendered", "<v2>");
-    home.start(&format!("{files} --cache cache --once")).exits(0);
+    home.start(&format!("{files} --cache cache --once")).assert_exit(0);
     let child = "--env a -- sh -c 'cat plain rendered new >seen; exec sleep 600'";
     let agent = home.start(&format!("{files} --file a=new {child}"));
     home.wait_for("seen", "v2<v2>v1");
@@ -61,7 +61,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     let mut agent = home.start(&line);
     home.wait_for("seen", "1 mode=1 7\n");
     agent.signal(Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
     server.kill();
     let mut empty = Server::spawn_on(server.http_port(), &[]);
     empty.wait();
@@ -72,7 +72,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     agent.wait_problem("may have lost its data");
     assert_eq!(hosts(http)[0]["port"], 7);
     drop(agent);
-    home.start(&format!("{files} --once")).exits(0);
+    home.start(&format!("{files} --once")).assert_exit(0);
 
     // The retention ends.
     let list = format!("--watch orders --http 127.0.0.1:{http}");
@@ -82,7 +82,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     assert!(hosts(http).is_empty());
     drop(agent);
 
-    // A service that the server has is really empty.
+    // If the server knows the service, its empty list is trusted.
     instance(&empty, "POST", "127.0.0.1", 8);
     instance(&empty, "DELETE", "127.0.0.1", 8);
     wait_listed(&empty, &[]);

@@ -11,7 +11,7 @@ const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
 struct Client(TcpStream);
 
-/// An array of the words.
+/// Encodes the words as a RESP array.
 fn array(words: &str) -> String {
     let items = words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
     format!("*{}\r\n{}", words.split(' ').count(), items.collect::<String>())
@@ -41,7 +41,7 @@ impl Client {
         self
     }
 
-    /// Expects text that ends with `end`, and skips what precedes it.
+    /// Reads and discards input up to and including `end`.
     #[track_caller]
     fn skip_to(&mut self, end: &str) -> &mut Self {
         let (mut bytes, mut byte) = (Vec::new(), [0]);

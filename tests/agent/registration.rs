@@ -1,6 +1,6 @@
 //! Health checks, leases and draining.
 
-use crate::agent::support::{Load, hosts, listed, request, start, wait_listed};
+use crate::agent::support::{Load, hosts, listed_ports, request, start, wait_listed};
 use nacre_testkit::agent::Home;
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::get_text;
@@ -120,15 +120,15 @@ fn a_stop_under_load_loses_no_request() {
     assert_eq!(agent.status()["ready"], false);
     load.finish();
     agent.signal(Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
     assert_eq!(get_text(port, "/"), None);
 
     let mut agent = home.start("--service orders --port 1 --check none --drain 300ms");
     wait_listed(&server, &[1]);
-    let began = Instant::now();
+    let started_at = Instant::now();
     agent.signal(Signal::TERM);
-    agent.exits(0);
-    assert!(began.elapsed() >= Duration::from_millis(300));
+    agent.assert_exit(0);
+    assert!(started_at.elapsed() >= Duration::from_millis(300));
 }
 
 #[test]
@@ -142,8 +142,8 @@ fn an_instance_outlives_its_agent_and_keeps_an_operators_changes() {
     request(&server, "PUT", &format!("{instance}&weight=7"));
     until("the weight changes", || hosts(server.http_port())[0]["weight"] == 7.0);
     agent.signal(Signal::TERM);
-    agent.exits(0);
-    assert_eq!(listed(&server), [1]);
+    agent.assert_exit(0);
+    assert_eq!(listed_ports(&server), [1]);
 
     let mut agent = home.start(&line);
     agent.wait_status("/services/0/registered", true);
@@ -153,7 +153,7 @@ fn an_instance_outlives_its_agent_and_keeps_an_operators_changes() {
     wait_listed(&server, &[1]);
     assert_eq!(hosts(server.http_port())[0]["weight"], 7.0);
     agent.kill();
-    assert_eq!(listed(&server), [1]);
+    assert_eq!(listed_ports(&server), [1]);
 
     request(&server, "PUT", &format!("{instance}&enabled=false"));
     wait_listed(&server, &[]);
@@ -181,7 +181,7 @@ fn a_second_agent_for_an_instance_is_rejected_and_an_expired_lease_is_reported()
     let line = "--service orders --port 1 --check none --lease 6s --drain 0";
     let agent = home.start(line);
     agent.wait_status("/services/0/registered", true);
-    assert!(home.start(line).exits(3).contains("another agent on this host registers"));
+    assert!(home.start(line).assert_exit(3).contains("another agent on this host registers"));
     server.kill();
     agent.wait_status("/services/0/registered", false);
 }

@@ -42,19 +42,22 @@ fn errors_in_a_file_name_the_line_and_the_remedy() {
         ("files:\n- {path: a, template: missing, configs: [a]}", 2, "missing: No such file"),
     ] {
         home.write("agent.yaml", settings);
-        let log = home.start("--settings agent.yaml").exits(3);
+        let log = home.start("--settings agent.yaml").assert_exit(3);
         assert_contains(&log, &format!("agent.yaml:{line}: "));
         assert_contains(&log, remedy);
     }
     home.write("agent.yaml", b"\n\xff");
-    assert_contains(&home.start("--settings agent.yaml").exits(3), "agent.yaml:2: invalid UTF-8");
+    assert_contains(
+        &home.start("--settings agent.yaml").assert_exit(3),
+        "agent.yaml:2: invalid UTF-8",
+    );
     home.write("agent.yaml", "#".repeat((1 << 20) + 1));
-    assert_contains(&home.start("--settings agent.yaml").exits(3), "exceeds 1048576 bytes");
+    assert_contains(&home.start("--settings agent.yaml").assert_exit(3), "exceeds 1048576 bytes");
 }
 
 #[test]
 fn invalid_flags_are_rejected() {
-    let (home, taken) = (offline(), Port::open());
+    let (home, occupied) = (offline(), Port::open());
     let watches: String = (0..=200).map(|number| format!("--config {number} ")).collect();
     let services = (1..=51).map(|port| format!("{{name: a, port: {port}}},"));
     home.write("many.yaml", format!("services: [{}]", services.collect::<String>()));
@@ -75,9 +78,9 @@ fn invalid_flags_are_rejected() {
         ("--file a=~/a", 3, "not expanded"),
         (&watches, 3, "at most 200"),
         ("--settings many.yaml", 3, "at most 50"),
-        (&format!("--config a --http 127.0.0.1:{}", taken.number()), 6, "failed to listen"),
+        (&format!("--config a --http 127.0.0.1:{}", occupied.number()), 6, "failed to listen"),
     ] {
-        let log = home.start(line).exits(code);
+        let log = home.start(line).assert_exit(code);
         assert_contains(&log, message);
         assert!(!log.contains("secret"), "{log}");
     }
@@ -118,7 +121,7 @@ fn the_example_settings_render_their_files() {
     home.write("agent.yaml", settings.replace("/var/lib/nacre-agent/", "").replace('\n', "\r\n"));
     home.write("agent.password", "unused");
     let mut agent = home.start("--settings agent.yaml --dry-run");
-    agent.exits(0);
+    agent.assert_exit(0);
     assert_contains(&agent.stdout(), "size: 1\n");
     assert_contains(&agent.stdout(), "    server 127.0.0.1:80 weight=100;\n");
 }

@@ -50,7 +50,7 @@ pub fn hosts(port: u16) -> Vec<Value> {
     list["hosts"].as_array().expect("hosts").clone()
 }
 
-pub fn listed(server: &Server) -> Vec<u16> {
+pub fn listed_ports(server: &Server) -> Vec<u16> {
     let port = |host: &Value| host["port"].as_u64().expect("a port") as u16;
     let mut ports: Vec<_> = hosts(server.http_port()).iter().map(port).collect();
     ports.sort_unstable();
@@ -58,7 +58,7 @@ pub fn listed(server: &Server) -> Vec<u16> {
 }
 
 pub fn wait_listed(server: &Server, ports: &[u16]) {
-    until(&format!("the server lists {ports:?}"), || listed(server) == ports);
+    until(&format!("the server lists {ports:?}"), || listed_ports(server) == ports);
 }
 
 /// The children of a process, including zombies.

@@ -18,7 +18,7 @@ fn filters_and_statements_are_rendered() {
     ];
     home.write("t", lines.map(|it| it.0).join("\n"));
     let mut agent = home.start("--config y --config j --template t=out --dry-run");
-    agent.exits(0);
+    agent.assert_exit(0);
     assert_eq!(agent.stdout(), lines.map(|it| it.1).join("\n"));
 }
 
@@ -43,7 +43,7 @@ fn an_error_names_its_cause_and_quotes_no_config() {
         ("{% include '../t' %}", "outside the template's directory"),
     ] {
         home.write("t", template);
-        let log = home.start("--config a --config deep --template t=out --dry-run").exits(1);
+        let log = home.start("--config a --config deep --template t=out --dry-run").assert_exit(1);
         assert_contains(&log, message);
         assert!(!log.contains("secret"), "{log}");
     }

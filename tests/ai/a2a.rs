@@ -1,6 +1,6 @@
 //! A2A agent cards and their endpoints.
 
-use crate::ai::mcp::{column, config, instances, publish_config, succeeded};
+use crate::ai::mcp::{column, config, expect_success, instances, publish_config};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -31,7 +31,7 @@ fn try_query(grpc: &Grpc, name: &str, version: &str, kind: &str) -> Value {
 
 #[track_caller]
 fn query(grpc: &Grpc, name: &str, version: &str) -> Value {
-    succeeded(try_query(grpc, name, version, ""))["agentCardDetailInfo"].take()
+    expect_success(try_query(grpc, name, version, ""))["agentCardDetailInfo"].take()
 }
 
 fn urls(grpc: &Grpc, name: &str, version: &str) -> Value {
@@ -42,14 +42,14 @@ fn endpoint(version: &str, port: u16) -> Value {
     json!({"address": "127.0.0.1", "port": port, "version": version, "path": "a2a"})
 }
 
-fn single(grpc: &Grpc, kind: &str, name: &str, endpoint: &Value) -> Value {
+fn endpoint_request(grpc: &Grpc, kind: &str, name: &str, endpoint: &Value) -> Value {
     grpc.call(
         "AgentEndpointRequest",
         json!({"agentName": name, "type": kind, "endpoint": endpoint}),
     )
 }
 
-fn batch(grpc: &Grpc, name: &str, endpoints: &[Value]) -> Value {
+fn batch_request(grpc: &Grpc, name: &str, endpoints: &[Value]) -> Value {
     grpc.call("BatchAgentEndpointRequest", json!({"agentName": name, "endpoints": endpoints}))
 }
 
@@ -62,8 +62,8 @@ fn both_card_formats_keep_all_fields_and_get_defaults() {
         {"url": "http://b.invalid", "protocolBinding": "JSONRPC", "protocolVersion": "1.0"},
     ]);
     let new = json!({"name": "a2a-new", "version": "1", "supportedInterfaces": interfaces});
-    succeeded(try_release(&grpc, &old, false));
-    succeeded(try_release(&grpc, &new, false));
+    expect_success(try_release(&grpc, &old, false));
+    expect_success(try_release(&grpc, &new, false));
 
     let served = query(&grpc, "a2a-old", "");
     for (member, value) in old.as_object().unwrap() {
@@ -89,14 +89,14 @@ fn both_card_formats_keep_all_fields_and_get_defaults() {
 fn a_repeated_release_changes_nothing_and_latest_moves_only_on_request() {
     let (grpc, name) = (shared().admin(0).grpc(), "a2a-latest");
     assert_eq!(try_query(&grpc, name, "", "")["errorCode"], 404);
-    succeeded(try_release(&grpc, &card(name, "1"), false));
-    succeeded(try_release(&grpc, &card(name, "2"), false));
+    expect_success(try_release(&grpc, &card(name, "1"), false));
+    expect_success(try_release(&grpc, &card(name, "2"), false));
     let mut changed = card(name, "2");
     changed["description"] = "changed".into();
-    succeeded(try_release(&grpc, &changed, true));
+    expect_success(try_release(&grpc, &changed, true));
     assert_eq!(query(&grpc, name, "")["version"], "1");
     assert_eq!(query(&grpc, name, "2")["description"], "");
-    succeeded(try_release(&grpc, &card(name, "3"), true));
+    expect_success(try_release(&grpc, &card(name, "3"), true));
     assert_eq!(query(&grpc, name, "")["version"], "3");
     assert_eq!(query(&grpc, name, "1")["latestVersion"], false);
     assert_eq!(try_query(&grpc, name, "4", "")["errorCode"], 404);
@@ -113,8 +113,13 @@ fn service_card_tracks_the_endpoints_of_its_version() {
     let (reader, provider) = (http.grpc(), http.grpc());
     let published = json!(["http://agent.invalid/a2a"]);
     for (version, port) in [("1", 81), ("2", 82)] {
-        succeeded(single(&provider, "registerEndpoint", name, &endpoint(version, port)));
-        succeeded(try_release(&reader, &card(name, version), false));
+        expect_success(endpoint_request(
+            &provider,
+            "registerEndpoint",
+            name,
+            &endpoint(version, port),
+        ));
+        expect_success(try_release(&reader, &card(name, version), false));
     }
     assert_eq!(query(&reader, name, "1")["url"], "http://127.0.0.1:81/a2a");
     assert_eq!(urls(&reader, name, "2"), json!(["http://127.0.0.1:82/a2a"]));
@@ -126,14 +131,14 @@ fn service_card_tracks_the_endpoints_of_its_version() {
     let mut rest = endpoint("1", 83);
     let members = json!({"transport": "HTTP+JSON", "supportTls": true, "query": "a=b"});
     rest.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
-    succeeded(batch(&provider, name, &[rest, endpoint("1", 83)]));
+    expect_success(batch_request(&provider, name, &[rest, endpoint("1", 83)]));
     let served = query(&reader, name, "1");
     let expected = json!(["http://127.0.0.1:83/a2a", "https://127.0.0.1:83/a2a?a=b"]);
     assert_eq!(column(&served["supportedInterfaces"], "url"), expected);
     assert_eq!(served["additionalInterfaces"], served["supportedInterfaces"]);
     assert_eq!(served["url"], expected[0]);
 
-    succeeded(single(&provider, "deregisterEndpoint", name, &endpoint("1", 83)));
+    expect_success(endpoint_request(&provider, "deregisterEndpoint", name, &endpoint("1", 83)));
     assert_eq!(urls(&reader, name, "1"), published);
     assert_eq!(urls(&reader, name, "2"), json!(["http://127.0.0.1:82/a2a"]));
     provider.client.kill();
@@ -185,7 +190,7 @@ fn nacos_configs_are_served_and_other_configs_are_never_replaced() {
     assert_eq!(try_release(&grpc, &card("settings", "1"), false)["errorCode"], 409);
     http.delete(A2A, &[("agentName", "settings")]).data();
     assert_eq!(config(&http, "agent", "settings"), Some(json!({"port": 1})));
-    succeeded(try_release(&grpc, &card("clash-b", "c"), false));
+    expect_success(try_release(&grpc, &card("clash-b", "c"), false));
     assert_eq!(try_release(&grpc, &card("clash", "b-c"), false)["errorCode"], 409);
 }
 
@@ -213,10 +218,10 @@ fn invalid_cards_and_endpoints_are_rejected() {
         ("registerEndpoint", endpoint("1", 0)),
         ("other", endpoint("1", 81)),
     ] {
-        assert_eq!(single(&grpc, kind, name, &endpoint)["errorCode"], 400, "{endpoint}");
+        assert_eq!(endpoint_request(&grpc, kind, name, &endpoint)["errorCode"], 400, "{endpoint}");
     }
     let too_many = (1..=1001).map(|port| endpoint("1", port)).collect();
     for endpoints in [vec![], vec![endpoint("1", 81), endpoint("2", 82)], too_many] {
-        assert_eq!(batch(&grpc, name, &endpoints)["errorCode"], 400);
+        assert_eq!(batch_request(&grpc, name, &endpoints)["errorCode"], 400);
     }
 }

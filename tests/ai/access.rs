@@ -13,7 +13,7 @@ fn every_route_requires_its_permission() {
     let node = shared();
     let reader = node.user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
     let other = [("matrix:*:config/*", "rw"), ("matrix:*:naming/*", "rw"), ("dev:*:*", "rw")];
-    let stranger = node.user(0, "matrix-stranger", &other);
+    let unauthorized = node.user(0, "matrix-stranger", &other);
     let rows = nacre_ai::rows();
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
@@ -27,7 +27,7 @@ fn every_route_requires_its_permission() {
         assert!(is_denied(&node.anonymous(0)), "{method} {}", row.path);
         if row.operation.requirement != Requirement::Authentication {
             let writes = row.access.is_some_and(|(action, _)| action == Action::Write);
-            assert!(is_denied(&stranger), "{method} {}", row.path);
+            assert!(is_denied(&unauthorized), "{method} {}", row.path);
             assert_eq!(
                 is_denied(&reader),
                 writes || row.path.starts_with(STORAGE),
@@ -130,17 +130,18 @@ fn anonymous_access_reads_only_public_resources_and_writes_are_audited() {
     let log = node.servers[0].log();
     let events = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let records: Vec<Value> = events.map(|mut event| event["fields"].take()).collect();
-    for (what, named) in [
+    for (operation, named) in [
         ("PUT /v3/admin/ai/skills/scope", r#"skillName="open" scope="PUBLIC""#),
         ("ReleaseMcpServerRequest", r#"namespaceId="public" mcpName="audited""#),
     ] {
-        let own: Vec<&Value> = records.iter().filter(|record| record["what"] == what).collect();
-        let [denied, allowed @ ..] = &own[..] else { panic!("no record of {what}") };
+        let matching: Vec<&Value> =
+            records.iter().filter(|record| record["what"] == operation).collect();
+        let [denied, allowed @ ..] = &matching[..] else { panic!("no record of {operation}") };
         assert_eq!((&denied["result"], &denied["user"]), (&json!("denied"), &json!("")));
-        assert!(!allowed.is_empty(), "{what}");
+        assert!(!allowed.is_empty(), "{operation}");
         for record in allowed {
-            let found = [&record["result"], &record["user"], &record["named"]];
-            assert_eq!(found, ["ok", "alice", named], "{record}");
+            let actual = [&record["result"], &record["user"], &record["named"]];
+            assert_eq!(actual, ["ok", "alice", named], "{record}");
         }
     }
 }

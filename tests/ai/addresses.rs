@@ -22,7 +22,7 @@ pub fn release(http: &Http, name: &str, version: &str, endpoint: &str) -> String
 }
 
 /// The versions that gateways see.
-pub fn listed(http: &Http, id: &str) -> Value {
+pub fn listed_versions(http: &Http, id: &str) -> Value {
     let file = config(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
     file.map_or(json!([]), |file| column(&file["versionDetails"], "version"))
 }
@@ -60,7 +60,7 @@ fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name)]);
     assert_eq!(submit().status, 409);
     release(&http, name, "3", &direct(83));
-    assert_eq!(listed(&http, &id), json!(["1", "3"]));
+    assert_eq!(listed_versions(&http, &id), json!(["1", "3"]));
     instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
     submit().data();
     await_ports(&http, "fixed-ephemeral::2", &[82]);
@@ -79,7 +79,7 @@ fn an_address_that_cannot_be_registered_blocks_no_other_version() {
 
     release(&http, name, "2", &direct(82));
     await_ports(&http, "fixed-blocked::2", &[82]);
-    assert_eq!(listed(&http, id.as_str().unwrap()), json!(["1", "2"]));
+    assert_eq!(listed_versions(&http, id.as_str().unwrap()), json!(["1", "2"]));
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name), ("version", "1")]);
     assert!(submit().text().contains("has ephemeral instances"));
     instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
@@ -121,7 +121,7 @@ fn a_referenced_service_keeps_its_address() {
 
 /// Run by the cluster test, whose nodes it shares.
 pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
-    let settle = |request: &dyn Fn() -> Response| {
+    let retry = |request: &dyn Fn() -> Response| {
         until("the request has an outcome", || {
             let reply = request();
             assert!(matches!(reply.status, 200 | 404 | 409 | 503), "{reply:?}");
@@ -130,19 +130,19 @@ pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
     };
     for round in 0..3 {
         let name = &format!("fixed-race-{round}");
-        settle(&|| try_release(&nodes[0], name, "1", &direct(80), false));
+        retry(&|| try_release(&nodes[0], name, "1", &direct(80), false));
         std::thread::scope(|scope| {
-            scope.spawn(|| settle(&|| nodes[0].delete(MCP, &[("mcpName", name)])));
-            scope.spawn(|| settle(&|| try_release(&nodes[1], name, "1", &direct(81), false)));
-            scope.spawn(|| settle(&|| try_release(&nodes[2], name, "2", &direct(82), false)));
+            scope.spawn(|| retry(&|| nodes[0].delete(MCP, &[("mcpName", name)])));
+            scope.spawn(|| retry(&|| try_release(&nodes[1], name, "1", &direct(81), false)));
+            scope.spawn(|| retry(&|| try_release(&nodes[2], name, "2", &direct(82), false)));
         });
         // Version 1 exists afterwards, whichever request came first.
-        settle(&|| try_release(&nodes[1], name, "1", &direct(81), false));
+        retry(&|| try_release(&nodes[1], name, "1", &direct(81), false));
         let detail = nodes[1].get(MCP, &[("mcpName", name)]).data();
         for http in nodes {
             await_ports(http, &format!("{name}::1"), &[81]);
             until("the versions file is current", || {
-                listed(http, detail["id"].as_str().unwrap())
+                listed_versions(http, detail["id"].as_str().unwrap())
                     == column(&detail["allVersions"], "version")
             });
         }
@@ -150,7 +150,7 @@ pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
 }
 
 #[test]
-fn a_reference_to_the_own_service_keeps_the_address_replaceable() {
+fn self_reference_keeps_the_address_replaceable() {
     let (http, server) = (shared().admin(0), server("fixed-own", "1", "mcp-sse"));
     put_direct(&http, &server, 81);
     let data = json!({"groupName": "mcp-endpoints", "serviceName": "fixed-own::1"});

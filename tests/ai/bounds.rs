@@ -1,6 +1,6 @@
 //! Memory and work are bounded for every request, and reads share their encodings.
 
-use crate::ai::mcp::{server, succeeded};
+use crate::ai::mcp::{expect_success, server};
 use crate::ai::skill::pack;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
@@ -99,7 +99,7 @@ fn replicas_share_one_encoding_until_the_content_changes() {
     });
     assert_eq!(admin.metric(MISSES), 2);
     let query =
-        || succeeded(admin.grpc().call("QueryMcpServerRequest", json!({"mcpName": "read"})));
+        || expect_success(admin.grpc().call("QueryMcpServerRequest", json!({"mcpName": "read"})));
     assert_eq!(query(), query());
     assert_eq!(admin.metric(MISSES), 3);
     put("PUT", "changed");

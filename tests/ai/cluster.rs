@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
 /// Retries a request after a 503 or a lost connection, as a client does, and returns its status.
-fn settle(http: &Http, method: &str, operation: &str, fields: Fields<'_>) -> u16 {
+fn send_with_retry(http: &Http, method: &str, operation: &str, fields: Fields<'_>) -> u16 {
     let (path, mut status) = (format!("/v3/admin/ai/prompt{operation}"), 503);
     until("the request has an outcome", || {
         status = http.try_send(method, &path, fields).map_or(503, |reply| reply.status);
@@ -17,7 +17,12 @@ fn settle(http: &Http, method: &str, operation: &str, fields: Fields<'_>) -> u16
 }
 
 fn release(http: &Http, key: &str, version: &str, template: &str) -> u16 {
-    settle(http, "POST", "", &[("promptKey", key), ("version", version), ("template", template)])
+    send_with_retry(
+        http,
+        "POST",
+        "",
+        &[("promptKey", key), ("version", version), ("template", template)],
+    )
 }
 
 /// Runs `work` with the index and a client of each node, concurrently.
@@ -34,7 +39,7 @@ fn on_each<T: Send>(nodes: &[Http], work: impl Fn(usize, &Http) -> T + Sync) -> 
 fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
     for http in nodes {
         let prompt = Prompt(http, key);
-        assert_eq!(served(http, key, version), template);
+        assert_eq!(served_template(http, key, version), template);
         assert_eq!(prompt.projected(version).as_deref(), Some(template), "{key} {version}");
         assert_eq!(prompt.mirrored(), prompt.latest());
         assert_eq!(prompt.record()["pending"], Value::Null);
@@ -42,8 +47,11 @@ fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
 }
 
 /// The template of a published version. The write before it waits until the node is current.
-fn served(http: &Http, key: &str, version: &str) -> String {
-    assert_eq!(settle(http, "POST", "/publish", &[("promptKey", key), ("version", version)]), 200);
+fn served_template(http: &Http, key: &str, version: &str) -> String {
+    assert_eq!(
+        send_with_retry(http, "POST", "/publish", &[("promptKey", key), ("version", version)]),
+        200
+    );
     let prompt = Prompt(http, key).query(&[("version", version)]).expect(version);
     prompt["template"].as_str().expect("a template").to_owned()
 }
@@ -52,7 +60,7 @@ fn one_writer_of_a_version_wins(nodes: &[Http]) {
     for version in ["1", "2", "3"] {
         let statuses =
             on_each(nodes, |index, http| release(http, "race", version, &format!("node {index}")));
-        let template = served(&nodes[0], "race", version);
+        let template = served_template(&nodes[0], "race", version);
         for (index, status) in statuses.into_iter().enumerate() {
             // The winner gets 409 too if it had to repeat a request that was complete.
             let is_winner = template == format!("node {index}");
@@ -65,15 +73,15 @@ fn one_writer_of_a_version_wins(nodes: &[Http]) {
 fn a_draft_update_never_changes_a_published_version(nodes: &[Http]) {
     for version in ["1", "2", "3"] {
         let draft = [("promptKey", "edit"), ("targetVersion", version), ("template", "initial")];
-        assert!(matches!(settle(&nodes[0], "POST", "/draft", &draft), 200 | 409));
+        assert!(matches!(send_with_retry(&nodes[0], "POST", "/draft", &draft), 200 | 409));
         let outcomes = on_each(&nodes[..2], |index, http| {
             if index == 0 {
                 let fields = [("promptKey", "edit"), ("version", version)];
-                assert_eq!(settle(http, "POST", "/submit", &fields), 200);
-                return Some(served(http, "edit", version));
+                assert_eq!(send_with_retry(http, "POST", "/submit", &fields), 200);
+                return Some(served_template(http, "edit", version));
             }
             let fields = [("promptKey", "edit"), ("template", "updated")];
-            let status = settle(http, "PUT", "/draft", &fields);
+            let status = send_with_retry(http, "PUT", "/draft", &fields);
             assert!(matches!(status, 200 | 404), "{status}");
             (status == 200).then(|| "updated".to_owned())
         });
@@ -97,7 +105,7 @@ fn a_deletion_never_removes_a_later_version(nodes: &[Http]) {
             }
             let was_repeated = Prompt(http, "reused").send("DELETE", "", &[]).status != 200;
             if was_repeated {
-                settle(http, "DELETE", "", &[("promptKey", "reused")]);
+                send_with_retry(http, "DELETE", "", &[("promptKey", "reused")]);
             }
             is_deleted.store(true, SeqCst);
             was_repeated

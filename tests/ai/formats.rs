@@ -1,6 +1,6 @@
 //! What third-party clients and the published specifications expect of responses.
 
-use crate::ai::mcp::{column, put_direct, server, succeeded};
+use crate::ai::mcp::{column, expect_success, put_direct, server};
 use crate::ai::skill::pack;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
@@ -83,7 +83,7 @@ fn a_server_that_restarts_while_it_is_withdrawn_regains_its_endpoint() {
             "mcpName": name.1, "type": "registerEndpoint", "version": "1",
             "address": "127.0.0.1", "port": port,
         });
-        succeeded(grpc.call("McpServerEndpointRequest", endpoint));
+        expect_success(grpc.call("McpServerEndpointRequest", endpoint));
         admin.post(&format!("{MCP}/online"), target).data();
         until("the endpoint is listed", || {
             admin.get("/v3/client/ai/mcp", &[name]).data()["backendEndpoints"][0]["port"] == port

@@ -16,9 +16,9 @@ struct Mock(MockServer);
 
 impl Mock {
     fn start() -> Self {
-        let mut held = Vec::new();
+        let mut open_streams = Vec::new();
         // The client closes early when it rejects a response.
-        Self(MockServer::start(move |request| _ = respond(request, &mut held)))
+        Self(MockServer::start(move |request| _ = respond(request, &mut open_streams)))
     }
 
     fn import(&self, console: &Http, host: &str, transport: &str, path: &str) -> Response {
@@ -33,8 +33,8 @@ impl Mock {
     }
 }
 
-/// `held` has the connections that stay open; the last is the SSE stream.
-fn respond(http: &MockRequest, held: &mut Vec<TcpStream>) -> std::io::Result<()> {
+/// `open_streams` has the connections that stay open; the last is the SSE stream.
+fn respond(http: &MockRequest, open_streams: &mut Vec<TcpStream>) -> std::io::Result<()> {
     let (mut stream, path) = (&http.stream, &*http.target);
     let request: Value = serde_json::from_slice(&http.body).unwrap_or_default();
     let result = match (request["method"].as_str(), request["params"]["cursor"].as_str()) {
@@ -55,16 +55,16 @@ fn respond(http: &MockRequest, held: &mut Vec<TcpStream>) -> std::io::Result<()>
             if path != "/stall" {
                 write!(stream, "{EVENTS}event: endpoint\r\ndata: {target}\r\n\r\n")?;
             }
-            held.push(stream.try_clone()?);
+            open_streams.push(stream.try_clone()?);
         }
         "/release" => {
-            held.clear();
+            open_streams.clear();
             status(200);
         }
         _ if request["id"].is_null() => status(202),
         "/messages?id=7" => {
             status(202);
-            write!(held.last().unwrap(), "event: message\r\ndata: {message}\r\n\r\n")?;
+            write!(open_streams.last().unwrap(), "event: message\r\ndata: {message}\r\n\r\n")?;
         }
         _ if !has_session => status(400),
         "/large" => write!(stream, "{EVENTS}{}", ":".repeat(11 << 20))?,

@@ -93,8 +93,8 @@ fn recreated_user_does_not_inherit_private_resources() {
     let other = node.user(0, "isolated-other", &all);
     let prompt = Prompt(&owner, name);
     prompt.release("1", "isolated-secret").data();
-    // Whether each read API finds the resource.
-    let found = |http: &Http| {
+    // Whether each read API exposes the resource.
+    let is_visible = |http: &Http| {
         let group = prompt.group("1");
         let query = json!({"group": group, "dataId": "content.json"});
         let list = |filter: Fields<'_>| {
@@ -112,9 +112,9 @@ fn recreated_user_does_not_inherit_private_resources() {
             http.get("/v3/console/nacre/find", &find).data()["configs"] != json!([]),
         ]
     };
-    assert_eq!(found(&other), [true; 6]);
+    assert_eq!(is_visible(&other), [true; 6]);
     prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
-    assert_eq!([&other, &owner, &admin].map(found), [[false; 6], [true; 6], [true; 6]]);
+    assert_eq!([&other, &owner, &admin].map(is_visible), [[false; 6], [true; 6], [true; 6]]);
 
     admin.delete("/v3/auth/user", &[("username", name)]).data();
     assert_eq!(Prompt(&admin, name).record()["owner"], "");
@@ -123,7 +123,7 @@ fn recreated_user_does_not_inherit_private_resources() {
     record["owner"] = name.into();
     admin.set_config("nacre-ai-record", "prompt.isolated-owner.json", &record.to_string());
     let successor = node.user(0, name, &all);
-    assert_eq!([&successor, &admin].map(found), [[false; 6], [true; 6]]);
+    assert_eq!([&successor, &admin].map(is_visible), [[false; 6], [true; 6]]);
 }
 
 #[test]

@@ -33,7 +33,6 @@ impl Prompt<'_> {
         (reply.status != 404).then(|| reply.data())
     }
 
-    /// The template of the latest version.
     #[track_caller]
     pub fn latest(&self) -> Option<String> {
         self.query(&[]).map(|prompt| template(&prompt))
@@ -116,7 +115,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 }
 
 #[test]
-fn latest_follows_publications_and_falls_back_to_the_greatest_version() {
+fn latest_tracks_publications_and_falls_back_to_highest_version() {
     let http = shared().admin(0);
     let prompt = Prompt(&http, "life-latest");
     for version in ["1.10.0", "1.9.0", "1.2.0"] {

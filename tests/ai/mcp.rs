@@ -32,7 +32,7 @@ pub fn direct(port: u16) -> String {
 }
 
 #[track_caller]
-pub fn succeeded(response: Value) -> Value {
+pub fn expect_success(response: Value) -> Value {
     assert_eq!(response["resultCode"], 200, "{response}");
     response
 }
@@ -47,7 +47,8 @@ fn try_release(grpc: &Grpc, server: &Value, mut request: Value) -> Value {
 #[track_caller]
 fn release(grpc: &Grpc, name: &str, version: &str) -> String {
     let server = server(name, version, "mcp-sse");
-    let response = succeeded(try_release(grpc, &server, json!({"toolSpecification": tools()})));
+    let response =
+        expect_success(try_release(grpc, &server, json!({"toolSpecification": tools()})));
     response["mcpId"].as_str().unwrap().to_owned()
 }
 
@@ -57,7 +58,7 @@ fn try_query(grpc: &Grpc, name: &str, version: &str) -> Value {
 
 #[track_caller]
 fn query(grpc: &Grpc, name: &str, version: &str) -> Value {
-    succeeded(try_query(grpc, name, version))["mcpServerDetailInfo"].take()
+    expect_success(try_query(grpc, name, version))["mcpServerDetailInfo"].take()
 }
 
 fn endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u16) -> Value {
@@ -67,7 +68,7 @@ fn endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u1
     grpc.call("McpServerEndpointRequest", request)
 }
 
-/// One member of each item of an array.
+/// Extracts the field `member` from each item of an array.
 pub fn column(items: &Value, member: &str) -> Value {
     items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }
@@ -132,7 +133,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
         "toolSpecification": tools(),
         "resourceSpecification": {"resources": [{"uri": "file:///a"}]},
     });
-    let id = succeeded(try_release(&grpc, &first, parts.clone()))["mcpId"].take();
+    let id = expect_success(try_release(&grpc, &first, parts.clone()))["mcpId"].take();
     assert_eq!(try_release(&grpc, &first, json!({}))["errorCode"], 409);
 
     let detail = query(&grpc, name, "");
@@ -177,7 +178,7 @@ fn the_configs_have_nacos_layout_and_a_listener_is_notified() {
         "group": "mcp-server-versions", "dataId": versions_id, "tenant": "", "md5": versions["md5"],
     });
     let request = json!({"listen": true, "configListenContexts": [watched]});
-    succeeded(grpc.call("ConfigBatchListenRequest", request));
+    expect_success(grpc.call("ConfigBatchListenRequest", request));
     release(&grpc, name, "2.0.0");
     assert_eq!(grpc.client.next_push(WAIT).unwrap().kind, "ConfigChangeNotifyRequest");
     let versions = versions_file(&http, &id).unwrap();
@@ -193,7 +194,7 @@ fn an_endpoint_lasts_as_long_as_its_connection() {
     let (reader, provider) = (http.grpc(), http.grpc());
     assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
     release(&reader, name, "1");
-    let response = succeeded(endpoint(&provider, "registerEndpoint", name, Some("1"), 81));
+    let response = expect_success(endpoint(&provider, "registerEndpoint", name, Some("1"), 81));
     assert_eq!(response["type"], "registerEndpoint");
     let expected = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp"}]);
     assert_eq!(query(&reader, name, "")["backendEndpoints"], expected);
@@ -204,17 +205,17 @@ fn an_endpoint_lasts_as_long_as_its_connection() {
 
     // The SDKs deregister without a version, also after the latest has changed.
     let provider = http.grpc();
-    succeeded(endpoint(&provider, "registerEndpoint", name, None, 82));
+    expect_success(endpoint(&provider, "registerEndpoint", name, None, 82));
     release(&reader, name, "2");
-    succeeded(endpoint(&provider, "registerEndpoint", name, None, 83));
+    expect_success(endpoint(&provider, "registerEndpoint", name, None, 83));
     assert_eq!(ports(&reader, name, "1"), json!([82]));
-    succeeded(endpoint(&provider, "deregisterEndpoint", name, None, 82));
+    expect_success(endpoint(&provider, "deregisterEndpoint", name, None, 82));
     assert_eq!((ports(&reader, name, "1"), ports(&reader, name, "2")), (json!([]), json!([83])));
 
     assert_eq!(endpoint(&provider, "other", name, None, 82)["errorCode"], 400);
     assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
     assert_eq!(endpoint(&provider, "registerEndpoint", name, Some("3"), 82)["errorCode"], 404);
-    succeeded(try_release(&reader, &server("mcp-local", "1", "stdio"), json!({})));
+    expect_success(try_release(&reader, &server("mcp-local", "1", "stdio"), json!({})));
     assert_eq!(endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"], 404);
 }
 
@@ -227,7 +228,7 @@ fn heartbeat(http: &Http) -> Response {
 }
 
 #[test]
-fn an_http_client_registers_again_when_an_endpoint_is_gone() {
+fn http_client_re_registers_after_its_endpoint_is_removed() {
     let (admin, name) = (shared().admin(0), "mcp-http");
     let (grpc, http) = (admin.grpc(), shared().admin(0).with_header(CLIENT_ID, "client-1"));
     release(&grpc, name, "1");
@@ -265,7 +266,7 @@ fn the_endpoints_of_an_http_client_are_limited() {
         "type": "batchRegisterInstance",
         "instances": entries,
     });
-    succeeded(grpc.call("BatchInstanceRequest", request));
+    expect_success(grpc.call("BatchInstanceRequest", request));
     assert!(publish(&http, name, "81").text().contains("100 endpoints"));
     assert_eq!(http.metric(r#"nacre_ai_limits_total{limit="mcp_client_endpoints"}"#), 1);
 }
@@ -303,7 +304,7 @@ fn live_instances_survive_a_deletion_and_exclude_a_fixed_address() {
     let (http, name) = (shared().admin(0), "mcp-live");
     let grpc = http.grpc();
     release(&grpc, name, "1");
-    succeeded(endpoint(&grpc, "registerEndpoint", name, None, 81));
+    expect_success(endpoint(&grpc, "registerEndpoint", name, None, 81));
     http.delete(MCP, &[("mcpName", name)]).data();
     release(&grpc, name, "1");
     assert_eq!(ports(&grpc, name, ""), json!([81]));
@@ -318,7 +319,8 @@ fn live_instances_survive_a_deletion_and_exclude_a_fixed_address() {
 fn a_draft_is_invisible_until_it_is_submitted() {
     let (http, name) = (shared().admin(0), "mcp-draft");
     let (grpc, mut draft) = (http.grpc(), server(name, "1.0.0", "mcp-sse"));
-    let id = succeeded(try_release(&grpc, &draft, json!({"createDraft": true})))["mcpId"].take();
+    let id =
+        expect_success(try_release(&grpc, &draft, json!({"createDraft": true})))["mcpId"].take();
     let id = id.as_str().unwrap();
     draft["description"] = "edited".into();
     let (draft, address) = (draft.to_string(), direct(81));
@@ -370,7 +372,7 @@ fn only_the_lifecycle_moves_the_latest_version() {
     http.put(&format!("{MCP}/status"), &[("mcpName", name), ("enabled", "false")]).data();
     let mut next = server(name, "3.0.0", "stdio");
     next["enabled"] = true.into();
-    succeeded(try_release(&grpc, &next, json!({})));
+    expect_success(try_release(&grpc, &next, json!({})));
     assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
     assert_eq!(versions_file(&http, &id).unwrap()["enabled"], false);
 }
@@ -407,7 +409,7 @@ fn the_longest_name_and_a_tool_without_the_enabled_field_are_stored() {
     let (http, name) = (shared().admin(0), "n".repeat(114));
     let tools = json!({"toolsMeta": {"a": {}, "b": {"enabled": false}}});
     let (server, parts) = (server(&name, "1", "mcp-sse"), json!({"toolSpecification": tools}));
-    let id = succeeded(try_release(&http.grpc(), &server, parts))["mcpId"].take();
+    let id = expect_success(try_release(&http.grpc(), &server, parts))["mcpId"].take();
     let id = id.as_str().unwrap();
     assert_eq!(http.get(MCP, &[("mcpId", id)]).data()["name"], name);
     let stored = config(&http, "mcp-tools", &format!("{id}-1-mcp-tools.json")).unwrap();
@@ -480,10 +482,10 @@ fn a_reference_to_another_service_needs_the_permission_for_that_service() {
     let request = json!({"endpointSpecification": reference});
     let server = server("mcp-reference", "1", "mcp-sse");
     assert_eq!(try_release(&grpc, &server, request.clone())["errorCode"], 403);
-    succeeded(try_release(&shared().admin(0).grpc(), &server, request));
+    expect_success(try_release(&shared().admin(0).grpc(), &server, request));
     assert_eq!(endpoint(&grpc, "registerEndpoint", "mcp-reference", None, 81)["errorCode"], 403);
     release(&grpc, "mcp-own-service", "1");
-    succeeded(endpoint(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
+    expect_success(endpoint(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
 }
 
 #[test]
@@ -498,7 +500,7 @@ fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
         threads.map(|thread| thread.join().unwrap())
     });
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
-    succeeded(endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
+    expect_success(endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
     publish(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
     for (node, grpc) in clients.iter().enumerate() {
         let http = cluster.admin(node).with_header(CLIENT_ID, "a");

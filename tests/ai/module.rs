@@ -14,9 +14,9 @@ fn abilities(grpc: &Grpc) -> Vec<&str> {
 
 /// The type and the `errorCode` of a response. An `ErrorResponse` makes the Java SDK reconnect.
 fn outcome(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
-    let answer = grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response");
-    let code = answer.json().expect("JSON")["errorCode"].as_i64().expect("a code");
-    (answer.kind, code)
+    let response = grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response");
+    let code = response.json().expect("JSON")["errorCode"].as_i64().expect("a code");
+    (response.kind, code)
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn path_row(row: &Route) -> String {
 }
 
 #[test]
-fn the_page_of_paths_is_current() {
+fn paths_doc_is_up_to_date() {
     let mut rows = nacre_ai::rows();
     rows.sort_by_key(|row| (row.path, row.verb.allowed()));
     for pair in rows.windows(2) {

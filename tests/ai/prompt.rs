@@ -52,7 +52,7 @@ fn version_takes_precedence_over_label_and_label_over_latest() {
 }
 
 #[test]
-fn an_equal_md5_gives_304() {
+fn matching_md5_returns_304() {
     let (http, key) = (shared().admin(0), ("promptKey", "cached"));
     publish(&http, "cached", "1.0.0", "same").data();
     let first = http.get(CLIENT, &[key]).data();

@@ -33,16 +33,16 @@ fn ports(http: &Http, name: &str) -> Vec<Value> {
 #[test]
 fn a_client_removes_only_its_own_registration() {
     let (admin, name) = (shared().admin(0), "publishers-shared");
-    let stranger = client(&shared().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
+    let other_user = client(&shared().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
     let (x, y) = (client(&admin, "publishers-x"), client(&admin, "publishers-y"));
     release(&admin, name);
     let requests = [
         (&x, "POST", "81"),
         (&y, "POST", "81"),
         (&x, "DELETE", "81"),
-        (&stranger, "DELETE", "81"),
-        (&stranger, "POST", "81"),
-        (&stranger, "DELETE", "81"),
+        (&other_user, "DELETE", "81"),
+        (&other_user, "POST", "81"),
+        (&other_user, "DELETE", "81"),
         (&x, "POST", "81"),
         (&x, "POST", "82"),
         (&x, "DELETE", "82"),

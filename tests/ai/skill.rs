@@ -64,7 +64,7 @@ fn set_public(http: &Http, name: &str) {
     http.put(&path("scope"), &[("skillName", name), ("scope", "PUBLIC")]).data();
 }
 
-/// One member of each item of a JSON array.
+/// Extracts the field `member` from each item of an array.
 fn column(items: &Value, member: &str) -> Value {
     items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }

@@ -1,6 +1,6 @@
 //! The stored format, interrupted writes, damaged records, quotas and the config API.
 
-use crate::ai::addresses::{listed, release};
+use crate::ai::addresses::{listed_versions, release};
 use crate::ai::lifecycle::Prompt;
 use crate::ai::mcp::direct;
 use crate::ai::support::*;
@@ -10,7 +10,7 @@ const FIXTURE: &str = include_str!("../../src/ai/testdata/record.json");
 
 /// Stores the fixture under a name. It is the state of a write that stopped after its commit:
 /// version 1.0.0 is not in Nacos' layout yet, and the deleted 0.9.0 still is.
-fn interrupted<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
+fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
     // The last blob belongs to a write that stopped before its commit.
     for (id, template) in [("a0", "Hi"), ("a1", "Hello"), ("a2", "Hello again"), ("ff", "Orphan")] {
         let time = if id == "ff" { 1_000 } else { 1_790_000_000_000_u64 };
@@ -34,7 +34,7 @@ fn a_repeated_request_completes_an_interrupted_one() {
         ("store-submit", |prompt| prompt.apply("submit", "1.0.0")),
     ];
     for (name, repeat) in requests {
-        let prompt = interrupted(&http, name);
+        let prompt = store_interrupted_write(&http, name);
         assert_eq!(prompt.latest().as_deref(), Some("Hello"), "the commit alone makes it visible");
         assert_eq!(prompt.query(&[("version", "0.9.0")]), None);
         assert_eq!(prompt.release("1.0.0", "Other content").status, 409);
@@ -130,7 +130,7 @@ fn a_server_can_be_withdrawn_and_deleted_above_the_storage_quota() {
         ("DELETE", "", ("mcpId", &id), json!([])),
     ] {
         http.send(method, &format!("/v3/admin/ai/mcp{operation}"), &[name, field]).data();
-        assert_eq!(listed(&http, &id), versions, "{method} {operation}");
+        assert_eq!(listed_versions(&http, &id), versions, "{method} {operation}");
     }
 }
 

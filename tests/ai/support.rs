@@ -63,15 +63,16 @@ impl Fixture {
             common.push(format!("nacos.member.list={}", members.join(",")));
             common.push(format!("nacre.cluster.secret.file={}", secret.display()));
         }
-        let begin = |(port, [console, registry]): (&u16, &[u16; 2])| {
-            let own = [
+        let spawn = |(port, [console, registry]): (&u16, &[u16; 2])| {
+            let per_node = [
                 format!("nacos.console.port={console}"),
                 format!("nacos.ai.registry.port={registry}"),
             ];
-            let all = common.iter().chain(&own).map(String::as_str).chain(settings.iter().copied());
+            let all =
+                common.iter().chain(&per_node).map(String::as_str).chain(settings.iter().copied());
             Server::spawn_on(*port, &all.flat_map(|setting| ["-D", setting]).collect::<Vec<_>>())
         };
-        let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(begin).collect();
+        let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(spawn).collect();
         servers.iter_mut().for_each(Server::wait);
         let mut fixture =
             Self { servers, ports, token: String::new(), this: Weak::new(), _home: home };
@@ -256,9 +257,8 @@ pub struct Grpc {
 }
 
 impl Grpc {
-    /// Returns the whole response.
     pub fn call(&self, kind: &str, body: Value) -> Value {
-        let answer = self.client.call_raw(kind, body.to_string().as_bytes(), &[]);
-        answer.expect("a response").json().expect("JSON")
+        let response = self.client.call_raw(kind, body.to_string().as_bytes(), &[]);
+        response.expect("a response").json().expect("JSON")
     }
 }

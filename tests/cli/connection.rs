@@ -98,7 +98,7 @@ fn a_watch_logs_in_again_when_its_token_expires() {
 }
 
 #[test]
-fn the_variables_do_not_affect_a_server_or_its_local_status() {
+fn client_env_vars_do_not_affect_server_or_local_status() {
     let unused = format!("127.0.0.1:{}", free_port());
     let environment = nacre_remote::variable::ALL.map(|name| (name, "value-of-a-client"));
     let server = Server::start_in(Directory::new("server"), &[], &environment);

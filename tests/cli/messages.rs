@@ -1,4 +1,4 @@
-//! The messages for common mistakes explain themselves, without Nacos' error texts.
+//! Error messages for common mistakes are self-explanatory and omit Nacos' error texts.
 
 use crate::cli::support::{Cli, assert_contains, start};
 use nacre_testkit::http::request;

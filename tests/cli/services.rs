@@ -13,7 +13,7 @@ fn instances_are_listed_watched_and_disabled() {
     watch.wait_for(r#""instances":[]"#);
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();
     let instances = ["10.0.0.1", "10.0.0.2"].map(|ip| instance(ip, 80, &[]));
-    provider.batch(&ServiceName::public("orders"), &instances).unwrap();
+    provider.batch_register(&ServiceName::public("orders"), &instances).unwrap();
     watch.wait_for("10.0.0.2");
     let listed =
         json!([{"group": "DEFAULT_GROUP", "name": "orders", "instances": 2, "healthy": 2}]);
@@ -41,7 +41,7 @@ fn all_pages_of_a_large_service_are_read() {
     let (server, cli) = start();
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();
     let instances: Vec<_> = (1..=501).map(|port| instance("10.0.0.1", port, &[])).collect();
-    provider.batch(&ServiceName::public("orders"), &instances).unwrap();
+    provider.batch_register(&ServiceName::public("orders"), &instances).unwrap();
     until("all are listed", || cli.json("service get orders")[500]["port"] == 501);
 }
 

@@ -150,12 +150,12 @@ fn starting_node_reports_down_and_reserves_its_ports() {
     // Its gRPC port does not listen yet.
     let grpc = port + 1000;
     let (_cli, second) = node(&format!("--port {} -D nacos.console.port={grpc}", free_port()));
-    let refusal = format!("cannot listen on 127.0.0.1:{grpc} (console port)");
-    assert_contains(&second.exits(6).stderr, &refusal);
+    let expected = format!("cannot listen on 127.0.0.1:{grpc} (console port)");
+    assert_contains(&second.exits(6).stderr, &expected);
 }
 
 /// Starts two nodes at the same time, and asserts that exactly one of them serves.
-fn compete(mut nodes: [Server; 2]) {
+fn assert_one_serves(mut nodes: [Server; 2]) {
     let has_exited = |node: &mut Server| node.wait_exit(Duration::ZERO).is_some();
     let serves = |node: &Server| node.log().contains("nacre serves");
     until("each node serves or exits", || nodes.iter_mut().all(|it| serves(it) || has_exited(it)));
@@ -168,13 +168,13 @@ fn compete(mut nodes: [Server; 2]) {
 #[test]
 fn one_of_two_nodes_on_a_port_serves() {
     let port = free_port();
-    compete([(); 2].map(|()| Server::spawn_on(port, &[])));
+    assert_one_serves([(); 2].map(|()| Server::spawn_on(port, &[])));
 }
 
 #[test]
 fn one_of_two_nodes_with_crossed_ports_serves() {
     let (first, second) = (free_port(), free_port());
-    compete([(first, second), (second, first)].map(|(port, other)| {
+    assert_one_serves([(first, second), (second, first)].map(|(port, other)| {
         let dns = format!("nacre.dns.port={}", other + 1000);
         Server::spawn_on(port, &["-D", &dns])
     }));

@@ -32,7 +32,7 @@ impl Cli {
             .with("NACRE_SERVER", addresses)
     }
 
-    /// The same working directory with one more variable.
+    /// A copy with the same working directory and one more environment variable.
     pub fn with(&self, name: &str, value: &str) -> Self {
         let mut environment = self.environment.clone();
         environment.push((name.to_owned(), value.to_owned()));

@@ -13,7 +13,7 @@ pub const ALL: [usize; 3] = [0, 1, 2];
 const LONG_GRACE: &str = "nacre.naming.redirect-grace-ms=3600000";
 
 /// Longer than the interval of digest comparisons, which repair or remove stale copies.
-const COMPARISON: Duration = Duration::from_secs(5);
+const DIGEST_CYCLE: Duration = Duration::from_secs(5);
 
 pub fn connect(bed: &Testbed, node: usize) -> Client {
     let address = bed[node].endpoint().grpc();
@@ -24,15 +24,15 @@ pub fn connect(bed: &Testbed, node: usize) -> Client {
 
 pub fn register_provider(bed: &Testbed, node: usize, service: &str) -> Client {
     let client = connect(bed, node);
-    let own = instance("192.0.2.1", 80, &[]);
-    client.register(&ServiceName::public(service), &own).expect("register");
+    let provider_instance = instance("192.0.2.1", 80, &[]);
+    client.register(&ServiceName::public(service), &provider_instance).expect("register");
     client
 }
 
 pub fn wait_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
     for &node in nodes {
-        let what = format!("node {node} to list {count} instances of {service}");
-        wait_until(&what, || bed[node].endpoint().instances(service) == Ok(count));
+        let description = format!("node {node} to list {count} instances of {service}");
+        wait_until(&description, || bed[node].endpoint().instances(service) == Ok(count));
     }
 }
 
@@ -56,12 +56,12 @@ fn a_redirected_provider_is_listed_until_its_next_registration_ends() {
     let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
-    throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 1));
+    throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 1));
     let provider = register_provider(&bed, 1, "orders");
     assert_listed(&bed, &ALL, "orders", 1);
     provider.kill();
     wait_listed(&bed, &ALL, "orders", 0);
-    throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 0));
+    throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 0));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
     wait_listed(&bed, &ALL, "minority", 1);
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
     wait_listed(&bed, &[0, 1], "minority", 0);
-    throughout(COMPARISON, || assert_listed(&bed, &[2], "majority", 1));
+    throughout(DIGEST_CYCLE, || assert_listed(&bed, &[2], "majority", 1));
     bed.network.heal();
     wait_until("the partition to heal", || {
         assert_listed(&bed, &ALL, "majority", 1);
@@ -136,10 +136,10 @@ fn a_provider_that_fails_over_from_a_frozen_node_stays_listed_when_it_resumes() 
     wait_listed(&bed, &ALL, "orders", 1);
     let others: Vec<usize> = ALL.into_iter().filter(|node| *node != frozen).collect();
     bed[frozen].signal(Signal::STOP);
-    throughout(COMPARISON, || assert_listed(&bed, &others, "orders", 1));
+    throughout(DIGEST_CYCLE, || assert_listed(&bed, &others, "orders", 1));
     provider.kill();
     bed[frozen].signal(Signal::CONT);
-    throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 1));
+    throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 1));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn an_empty_node_is_not_ready_before_clients_could_return_after_a_full_restart()
     bed[2].wipe();
     ALL.into_iter().for_each(|node| bed[node].start());
     wait_until("a node with data", || bed[0].endpoint().is_ready());
-    throughout(COMPARISON, || assert!(!bed[2].endpoint().is_ready()));
+    throughout(DIGEST_CYCLE, || assert!(!bed[2].endpoint().is_ready()));
     let _provider = register_provider(&bed, 0, "orders");
     wait_until("the empty node", || bed[2].endpoint().is_ready());
     assert_listed(&bed, &[2], "orders", 1);

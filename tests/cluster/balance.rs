@@ -11,7 +11,7 @@ fn client_counts(nodes: &Nodes) -> Vec<u64> {
     let path = "/nacos/v3/admin/core/loader/cluster";
     let json = get_json(&nodes.nodes[2], path);
     let detail = json["data"]["detail"].as_array().into_iter().flatten();
-    let mut counts: Vec<u64> = detail.filter_map(|of| of["sdkConCount"].as_u64()).collect();
+    let mut counts: Vec<u64> = detail.filter_map(|node| node["sdkConCount"].as_u64()).collect();
     counts.sort_unstable();
     counts
 }
@@ -26,16 +26,19 @@ fn overloaded_node_redirects_clients_to_the_least_loaded() {
         matches!(client_counts(&nodes)[..], [0, 0, own] if own > 0)
     });
     let ports = [1, 2].map(|node| nodes.nodes[node].http_port().to_string());
-    let mut sent = Vec::new();
+    let mut redirects = Vec::new();
     until("one is sent away", || {
         let pushes = all.iter().flat_map(|client| client.drain_pushes());
-        sent = pushes.filter(|push| push.kind == "ConnectResetRequest").collect();
-        !sent.is_empty()
+        redirects = pushes.filter(|push| push.kind == "ConnectResetRequest").collect();
+        !redirects.is_empty()
     });
-    for push in &sent {
+    for push in &redirects {
         let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
         let port = body["serverPort"].as_str().expect("a port");
-        assert!(body["serverIp"] == "127.0.0.1" && ports.iter().any(|of| of == port), "{body}");
+        assert!(
+            body["serverIp"] == "127.0.0.1" && ports.iter().any(|candidate| candidate == port),
+            "{body}"
+        );
     }
-    assert!(sent.len() < CLIENTS, "{} of {CLIENTS} were redirected", sent.len());
+    assert!(redirects.len() < CLIENTS, "{} of {CLIENTS} were redirected", redirects.len());
 }

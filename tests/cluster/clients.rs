@@ -21,7 +21,6 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 const TARGET: &str = "/nacos/v1/cs/configs?dataId=swapped&group=g";
 
-/// The addresses of a node.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeAddresses {
     pub http: SocketAddr,
@@ -40,7 +39,6 @@ struct Workload {
     is_stopped: AtomicBool,
 }
 
-/// All clients.
 pub struct Clients {
     work: Arc<Workload>,
     providers: Vec<JoinHandle<()>>,
@@ -69,14 +67,16 @@ impl Clients {
         let work = Arc::new(Workload { nodes, is_stopped: AtomicBool::new(false) });
         let written = send(work.nodes[0].http, "POST", &format!("{TARGET}&content=first"));
         assert_eq!(written.text(), "true", "the first value");
-        let providers = (1..=PROVIDERS).map(|of| run(&work, move |work| provide(work, of)));
+        let providers = (1..=PROVIDERS).map(|number| run(&work, move |work| provide(work, number)));
         Self { providers: providers.collect(), writers: Vec::new(), watchers: Vec::new(), work }
     }
 
     /// Starts the writers and watchers. Call it once every node lists all instances.
     pub fn start_load(&mut self) {
-        self.writers = (0..WRITERS).map(|of| run(&self.work, move |w| write(w, of))).collect();
-        self.watchers = (0..WATCHERS).map(|of| run(&self.work, move |w| watch(w, of))).collect();
+        self.writers =
+            (0..WRITERS).map(|number| run(&self.work, move |w| write(w, number))).collect();
+        self.watchers =
+            (0..WATCHERS).map(|number| run(&self.work, move |w| watch(w, number))).collect();
     }
 
     /// Fails if a watcher has exited, which it does by panicking on an empty list.
@@ -89,10 +89,12 @@ impl Clients {
     /// value on all nodes.
     pub fn finish(self) {
         self.work.is_stopped.store(true, Ordering::Relaxed);
-        let lists: u64 = self.watchers.into_iter().map(|of| of.join().expect("full lists")).sum();
-        self.providers.into_iter().for_each(|of| of.join().expect("a provider"));
+        let lists: u64 =
+            self.watchers.into_iter().map(|handle| handle.join().expect("full lists")).sum();
+        self.providers.into_iter().for_each(|handle| handle.join().expect("a provider"));
         let writers = self.writers.into_iter();
-        let swaps: Vec<Swap> = writers.flat_map(|of| of.join().expect("a writer")).collect();
+        let swaps: Vec<Swap> =
+            writers.flat_map(|handle| handle.join().expect("a writer")).collect();
         let value = |node: &NodeAddresses| read(node.http).map(|(value, _)| value);
         let last = || value(&self.work.nodes[0]);
         until("all nodes have the same value", || {
@@ -109,12 +111,12 @@ impl Clients {
 pub fn is_healthy(node: NodeAddresses, round: u64) -> bool {
     let list = "/nacos/v1/ns/instance/list?serviceName=kept&healthyOnly=true";
     let list = get_text(node.http, list).unwrap_or_default();
-    publishes(node, &format!("round-of-{}", node.http), &format!("round-{round}"))
+    try_publish(node, &format!("round-of-{}", node.http), &format!("round-{round}"))
         && (1..=PROVIDERS).all(|number| list.contains(&format!("\"10.0.0.{number}\"")))
 }
 
 /// Whether a node acknowledges a write.
-pub fn publishes(node: NodeAddresses, data_id: &str, content: &str) -> bool {
+pub fn try_publish(node: NodeAddresses, data_id: &str, content: &str) -> bool {
     let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
     let response = http::request(node.http, "POST", &target).try_send();
     response.is_ok_and(|response| response.status == 200 && response.body == b"true")

@@ -45,7 +45,7 @@ fn minority_rejects_writes_and_serves_reads() {
 
 /// The node's vote is lost with its disk, so it must rejoin as a new member.
 #[test]
-fn a_node_whose_disk_is_lost_joins_again() {
+fn node_rejoins_after_disk_loss() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
     nodes.nodes[2].kill();

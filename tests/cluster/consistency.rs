@@ -25,7 +25,7 @@ const CHECKS: &str = "nacre_cluster_state_checks_total";
 const MISMATCH: &str = "nacre_cluster_state_mismatch";
 
 /// Existing files keep their own identity.
-const ANY: Identity = Identity { node: 0, cluster: 0 };
+const UNUSED_IDENTITY: Identity = Identity { node: 0, cluster: 0 };
 
 fn has_version(node: &Server, version: u64) -> bool {
     metric(node, "nacre_cluster_version") == Some(version as f64)
@@ -49,8 +49,8 @@ fn status(node: &Server) -> (String, bool) {
 
 /// The Raft files of a stopped node.
 fn files(node: &Server) -> StoreContext {
-    let folder = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
-    StoreContext { files: Arc::new(folder), health: Arc::default(), counters: Arc::default() }
+    let directory = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
+    StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }
 }
 
 fn await_checks(node: &Server, count: u64) {
@@ -132,7 +132,12 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
     // Appended to each log in a later term, so that it is committed whichever node is elected.
     for (term, node) in (1_000..).zip(&nodes.nodes) {
         let mut file = LogFile::new(&files(node));
-        let last = file.open(ANY, true).expect("open the log").entries.last().map(|it| it.index);
+        let last = file
+            .open(UNUSED_IDENTITY, true)
+            .expect("open the log")
+            .entries
+            .last()
+            .map(|it| it.index);
         let batch = Payload::Normal(pack(&[Bytes::from_static(b"\x01\x7f")]));
         let entry = StoredEntry::new(&log_id(term, last.expect("an entry") + 1), &batch);
         file.save_vote(&nacre_storage::raft::types::Vote::new(term, 1)).expect("save the term");
@@ -156,7 +161,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
 /// Changes a config in the checkpoint of a stopped node, with valid checksums.
 fn alter_config(node: &Server, from: &str, to: &str) {
     let mut file = StateFile::new(&files(node));
-    let (_, head) = file.open(ANY, false, None).expect("open the state");
+    let (_, head) = file.open(UNUSED_IDENTITY, false, None).expect("open the state");
     let (mut records, ..) = file.load(None, Default::default()).expect("read the state");
     records.retain(|record| record.table == Table::Config);
     let [record] = &mut records[..] else { panic!("one config") };
@@ -175,8 +180,8 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "right", "wrong");
     nodes.nodes[2].respawn();
-    let is_out = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
-    until("it finds that it has diverged", || is_out(&nodes.nodes[2]));
+    let has_diverged = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
+    until("it finds that it has diverged", || has_diverged(&nodes.nodes[2]));
     assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2.0));
     assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
     assert_eq!(nodes.content(2, "kept"), None, "it does not serve its copy");
@@ -186,16 +191,16 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     assert!(report.contains("may be stale") && report.contains("diverged"), "{report}");
     for node in &nodes.nodes[..2] {
         until("the others alert", || metric(node, MISMATCH) == Some(1.0));
-        let (text, is_fine) = status(node);
-        assert!(!is_fine && text.contains("differs from this node's"), "{text}");
-        assert!(!is_out(node));
+        let (text, is_healthy) = status(node);
+        assert!(!is_healthy && text.contains("differs from this node's"), "{text}");
+        assert!(!has_diverged(node));
         until("and stay in service", || is_ready(node));
     }
     // With the content corrected, only the marker can keep it out of service.
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "wrong", "right");
     nodes.nodes[2].respawn();
-    until("it is still out of service", || is_out(&nodes.nodes[2]));
+    until("it is still out of service", || has_diverged(&nodes.nodes[2]));
     assert!(!is_ready(&nodes.nodes[2]));
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");

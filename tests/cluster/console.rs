@@ -19,18 +19,18 @@ fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
     let provider = nodes.client(0);
     let orders = ServiceName::public("orders");
     provider.register(&orders, &instance("10.0.0.1", 80, &[])).expect("register");
-    let follower = nodes.client(1);
-    follower.subscribe(&ServiceName::public("absent"), "").expect("subscribe");
+    let subscriber = nodes.client(1);
+    subscriber.subscribe(&ServiceName::public("absent"), "").expect("subscribe");
     until("the reason is known on another node", || {
         console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0]["livesBy"]
             == "connection"
     });
-    let sign = console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
-    assert_eq!(sign["node"], nodes.nodes[0].address());
-    let id = sign["clientId"].as_str().expect("its client");
+    let health = console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
+    assert_eq!(health["node"], nodes.nodes[0].address());
+    let id = health["clientId"].as_str().expect("its client");
     until("a third node finds the client", || {
         let one = console_data(&nodes.nodes[1], &format!("clients/one?clientId={id}"));
-        (&one["node"], &one["ip"]) == (&sign["node"], &"127.0.0.1".into())
+        (&one["node"], &one["ip"]) == (&health["node"], &"127.0.0.1".into())
     });
 
     let clients = |node: &Server| {
@@ -45,8 +45,8 @@ fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
     });
     assert_eq!(clients(&nodes.nodes[2]), (2, serde_json::json!([])));
     nodes.nodes[0].kill();
-    let gone = serde_json::json!([nodes.nodes[0].address()]);
-    until("the silent node is named", || clients(&nodes.nodes[2]) == (1, gone.clone()));
+    let unreachable = serde_json::json!([nodes.nodes[0].address()]);
+    until("the silent node is named", || clients(&nodes.nodes[2]) == (1, unreachable.clone()));
 }
 
 #[test]
@@ -90,24 +90,24 @@ fn subscriber_and_listener_lists_cover_all_nodes() {
             client
         })
         .collect();
-    let ask = |path: &str| get_json(&nodes.nodes[0], path);
+    let get = |path: &str| get_json(&nodes.nodes[0], path);
     let subscribers = "/v3/console/ns/service/subscribers?serviceName=orders&pageSize=";
     until("both subscribers are listed", || {
-        let page = ask(&format!("{subscribers}10"))["data"].take();
+        let page = get(&format!("{subscribers}10"))["data"].take();
         (&page["totalCount"], page["pageItems"].as_array().map(Vec::len)) == (&2.into(), Some(2))
     });
-    let second = ask(&format!("{subscribers}1&pageNo=2"))["data"].take();
+    let second = get(&format!("{subscribers}1&pageNo=2"))["data"].take();
     assert_eq!((&second["totalCount"], &second["pagesAvailable"]), (&2.into(), &2.into()));
     assert_eq!(second["pageItems"].as_array().map(Vec::len), Some(1));
-    let own = ask(&format!("{subscribers}10&aggregation=false"));
-    assert_eq!(own["data"]["totalCount"], 1);
+    let local = get(&format!("{subscribers}10&aggregation=false"));
+    assert_eq!(local["data"]["totalCount"], 1);
 
     let path = "/v3/console/cs/config/listener?dataId=settings&groupName=G";
-    let count = |path: &str| ask(path)["data"]["listenersStatus"].as_object().map(Map::len);
+    let count = |path: &str| get(path)["data"]["listenersStatus"].as_object().map(Map::len);
     until("both listeners are listed", || count(path) == Some(2));
     assert_eq!(count(&format!("{path}&aggregation=false")), Some(1));
-    let of_client = "/v3/console/cs/config/listener/ip?ip=192.0.2.1";
-    assert_eq!(count(of_client), Some(1), "it is connected to the other node");
+    let by_ip = "/v3/console/cs/config/listener/ip?ip=192.0.2.1";
+    assert_eq!(count(by_ip), Some(1), "it is connected to the other node");
     drop(listeners);
 }
 
@@ -121,22 +121,22 @@ fn rule_update_reaches_every_reachable_node() {
         send(node, "PUT", &target).json()["data"].take()
     };
     let rules = |node: &Server| -> Vec<Value> {
-        let shown = console_data(node, "limits");
-        let nodes = shown["nodes"].as_array().expect("nodes");
+        let limits = console_data(node, "limits");
+        let nodes = limits["nodes"].as_array().expect("nodes");
         nodes.iter().map(|node| node["rules"][0]["maxCount"].clone()).collect()
     };
     until("the nodes know each other", || rules(&nodes.nodes[0]).len() == 3);
-    let said = put(&nodes.nodes[0], 7);
-    assert_eq!((&said["silent"], &said["refused"]), (&json!([]), &json!([])), "{said}");
+    let response = put(&nodes.nodes[0], 7);
+    assert_eq!((&response["silent"], &response["refused"]), (&json!([]), &json!([])), "{response}");
     // Also waits for the links between all nodes.
     until("every node has it", || nodes.nodes.iter().all(|node| rules(node) == [7, 7, 7]));
     nodes.nodes[0].kill();
-    let said = put(&nodes.nodes[1], 8);
-    assert_eq!(said["silent"], json!([nodes.nodes[0].address()]), "{said}");
+    let response = put(&nodes.nodes[1], 8);
+    assert_eq!(response["silent"], json!([nodes.nodes[0].address()]), "{response}");
     nodes.nodes[0].start_again();
     until("it is back, with its own rule", || {
-        let mut found = rules(&nodes.nodes[1]);
-        found.sort_by_key(Value::as_i64);
-        found == [7, 8, 8]
+        let mut counts = rules(&nodes.nodes[1]);
+        counts.sort_by_key(Value::as_i64);
+        counts == [7, 8, 8]
     });
 }

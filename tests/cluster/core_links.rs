@@ -41,14 +41,14 @@ fn links(node: &Server, cores: usize) -> [Vec<usize>; 2] {
 }
 
 /// Registers an instance with this address for every service.
-fn provide(client: &Client, ip: &str) {
+fn register_all(client: &Client, ip: &str) {
     let payload = "x".repeat(PAYLOAD_BYTES);
     for number in 0..SERVICES {
         client.register(&service(number), &instance(ip, 80, &[("p", &payload)])).expect("register");
     }
 }
 
-fn lists(client: &Client, ips: &[&str]) -> bool {
+fn lists_all(client: &Client, ips: &[&str]) -> bool {
     let expected: Vec<String> = ips.iter().map(|ip| format!("{ip}:80")).collect();
     (0..SERVICES).all(|number| {
         addresses(&client.query(&service(number), "", false).expect("query")) == expected
@@ -58,7 +58,7 @@ fn lists(client: &Client, ips: &[&str]) -> bool {
 fn await_lists(nodes: &Nodes, ips: &[&str]) {
     for node in 0..nodes.nodes.len() {
         let client = nodes.client(node);
-        until("a node lists the instances of all nodes", || lists(&client, ips));
+        until("a node lists the instances of all nodes", || lists_all(&client, ips));
     }
 }
 
@@ -83,7 +83,7 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
     }
     let ips = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
     let providers = [0, 1, 2].map(|node| nodes.client(node));
-    providers.iter().zip(ips).for_each(|(provider, ip)| provide(provider, ip));
+    providers.iter().zip(ips).for_each(|(provider, ip)| register_all(provider, ip));
     await_lists(&nodes, &ips);
     for node in &nodes.nodes {
         assert!(received_bytes(node, "core_link") > 2 * SERVICES * PAYLOAD_BYTES);
@@ -91,19 +91,19 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
 
     nodes.nodes[1].kill();
     let moved = nodes.client(2);
-    provide(&moved, ips[1]);
+    register_all(&moved, ips[1]);
     nodes.nodes[1].remove_setting("nacre.shards");
     nodes.nodes[1].add_arguments(&["-D", "nacre.shards=5"]);
     nodes.nodes[1].start_again();
-    assert!(lists(&nodes.client(1), &ips), "a node serves only when it has all instances");
+    assert!(lists_all(&nodes.client(1), &ips), "a node serves only when it has all instances");
     let [first, ..] = providers;
     first.kill();
     let returned = nodes.client(1);
-    provide(&returned, "10.0.0.4");
+    register_all(&returned, "10.0.0.4");
     await_lists(&nodes, &[ips[1], ips[2], "10.0.0.4"]);
     let control_bytes = received_bytes(&nodes.nodes[0], "control");
     let before = received_bytes(&nodes.nodes[0], "core_link");
-    provide(&returned, "10.0.0.5");
+    register_all(&returned, "10.0.0.5");
     await_lists(&nodes, &[ips[1], ips[2], "10.0.0.5"]);
     let payload_bytes = SERVICES * PAYLOAD_BYTES;
     assert!(received_bytes(&nodes.nodes[0], "core_link") - before > payload_bytes);
@@ -117,7 +117,7 @@ fn the_switch_to_core_links_empties_no_list() {
     restart_with(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
     nodes.nodes.iter_mut().for_each(Server::wait);
     let (provider, watcher) = (nodes.client(0), nodes.client(1));
-    provide(&provider, "10.0.0.1");
+    register_all(&provider, "10.0.0.1");
     await_lists(&nodes, &["10.0.0.1"]);
     assert!(received_bytes(&nodes.nodes[1], "control") > SERVICES * PAYLOAD_BYTES);
     assert_eq!(received_bytes(&nodes.nodes[1], "core_link"), 0);
@@ -139,7 +139,7 @@ fn the_switch_to_core_links_empties_no_list() {
         links(&nodes.nodes[1], 2) == [[2, 2], [2, 2]]
     });
     nodes.nodes[2].wait();
-    provide(&provider, "10.0.0.2");
+    register_all(&provider, "10.0.0.2");
     await_lists(&nodes, &["10.0.0.2"]);
     assert!(received_bytes(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
     let mut current = std::collections::BTreeSet::new();
@@ -161,8 +161,8 @@ fn links_that_cannot_connect_are_reported_until_they_return() {
         client.set_call_timeout(DEADLINE);
         client
     });
-    provide(&provider, "10.0.0.1");
-    wait_until("the control connection", || lists(&reader, &["10.0.0.1"]));
+    register_all(&provider, "10.0.0.1");
+    wait_until("the control connection", || lists_all(&reader, &["10.0.0.1"]));
     bed.network.block_new_connections(0, 1);
     bed[2].kill();
     bed[2].settings.pop();
@@ -178,9 +178,9 @@ fn links_that_cannot_connect_are_reported_until_they_return() {
     // The node may be unready by now, and then rejects the queries of SDKs.
     assert_eq!(bed[1].endpoint().instances(&service(0).name), Ok(1));
 
-    provide(&provider, "10.0.0.2");
+    register_all(&provider, "10.0.0.2");
     bed.network.heal();
     bed.wait_healthy(&[0, 1, 2]);
     wait_until("readiness", || bed[1].endpoint().is_ready());
-    wait_until("the missed change", || lists(&reader, &["10.0.0.2"]));
+    wait_until("the missed change", || lists_all(&reader, &["10.0.0.2"]));
 }

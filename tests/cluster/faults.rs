@@ -21,9 +21,9 @@ fn signal(node: &Server, name: &str) {
     assert!(sent.expect("run kill").success());
 }
 
-fn kill(node: &mut Server, length: Duration) -> &'static str {
+fn kill(node: &mut Server, downtime: Duration) -> &'static str {
     node.kill();
-    thread::sleep(length);
+    thread::sleep(downtime);
     node.start_again();
     "a node is killed"
 }
@@ -72,8 +72,9 @@ fn random_failures_lose_no_write_and_empty_no_list() {
     // With `NACRE_KILLS`, the only fault is killing the nodes in turn.
     let kills = from_environment("NACRE_KILLS");
     let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(FAULTS);
-    let drawn = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
-    let seed = from_environment("NACRE_SEED").unwrap_or_else(|| drawn() as u64);
+    let seed_from_clock =
+        || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
+    let seed = from_environment("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
     let number = if kills.is_some() { "NACRE_KILLS" } else { "NACRE_FAULTS" };
     println!(
         "the same faults: NACRE_SEED={seed} {number}={faults} \
@@ -87,14 +88,15 @@ fn random_failures_lose_no_write_and_empty_no_list() {
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are there", || all_healthy(0));
     until("each node has written them down", || {
-        let kept = |node: &Server| fs::read(node.home().join("data/instances")).unwrap_or_default();
-        nodes.nodes.iter().all(|node| kept(node).windows(8).any(|part| part == b"10.0.0.1"))
+        let saved =
+            |node: &Server| fs::read(node.home().join("data/instances")).unwrap_or_default();
+        nodes.nodes.iter().all(|node| saved(node).windows(8).any(|part| part == b"10.0.0.1"))
     });
     clients.start_load();
 
     let mut longest = Duration::ZERO;
     for round in 1..=faults {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let name = match kills {
             Some(_) => {
                 let length = Duration::from_millis(random.below(DOWN_MS_MAX));
@@ -102,10 +104,10 @@ fn random_failures_lose_no_write_and_empty_no_list() {
             }
             None => inject_fault(&mut nodes, &mut random),
         };
-        let (took, began) = (began.elapsed(), Instant::now());
+        let (took, started_at) = (started_at.elapsed(), Instant::now());
         until(name, || all_healthy(round));
-        longest = longest.max(began.elapsed());
-        println!("{round}: {name} for {took:?}; whole after {:?}", began.elapsed());
+        longest = longest.max(started_at.elapsed());
+        println!("{round}: {name} for {took:?}; whole after {:?}", started_at.elapsed());
         clients.assert_watchers_running();
     }
     println!("whole after {longest:?} at most");

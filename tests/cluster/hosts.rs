@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 /// The HTTP port of each node.
 const PORT: u16 = 8_848;
 
-/// Hosts with a node each; removed when dropped.
+/// Hosts that run one node each; removed when dropped.
 pub struct Hosts {
     /// Part of all names and addresses, so that concurrent tests do not collide.
     number: u8,

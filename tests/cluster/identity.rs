@@ -19,7 +19,7 @@ fn change_addresses(positions: &[usize]) {
         bed[node].change_address();
     }
     for node in moved() {
-        bed.set_list(node, &ALL);
+        bed.set_member_list(node, &ALL);
         bed[node].start();
     }
     assert_eq!(bed.wait_healthy(&ALL), id);
@@ -64,7 +64,7 @@ fn a_clone_of_the_leader_exits() {
     bed[leader].signal(Signal::STOP);
     copy_directory(&bed[leader].data, &bed[clone].data);
     bed[leader].signal(Signal::CONT);
-    bed.set_list(clone, &[0, 1, 2, clone]);
+    bed.set_member_list(clone, &[0, 1, 2, clone]);
     bed[clone].start();
     assert_eq!(bed[clone].wait_exit().code(), Some(5));
     bed.wait_healthy(&ALL);
@@ -141,7 +141,7 @@ fn a_cloned_directory_does_not_replace_the_live_member() {
     bed[original].start();
     bed.wait_healthy(&ALL);
 
-    bed.set_list(clone, &[leader, other, clone]);
+    bed.set_member_list(clone, &[leader, other, clone]);
     bed[clone].start();
     // Longer than the time after which a starting node stops waiting for a quorum.
     throughout(Duration::from_secs(14), || assert!(!bed[clone].endpoint().is_ready()));
@@ -181,7 +181,7 @@ fn a_replaced_member_stays_until_the_new_one_has_the_data() {
     let (mut bed, [leader, other, old]) = Testbed::running(&[]);
     bed.publish(leader, "app", "v1");
     let new = bed.add_node();
-    bed.set_list(new, &[leader, other, old, new]);
+    bed.set_member_list(new, &[leader, other, old, new]);
     bed.network.block_inbound(new);
     let replace = ["cluster", "replace", &bed[old].address(), &bed[new].address()];
     wait_for("the replacement to be accepted", || bed[leader].run(&replace));

@@ -35,8 +35,8 @@ fn command_transfers_leadership_and_rejects_a_non_member() {
     let transfer = ["cluster", "transfer-leader", &bed[target].address()];
     wait_for("a successful transfer", || bed[other].run(&transfer));
     bed.leader(&[target]);
-    let stranger = bed.add_node();
-    let result = bed[other].run(&["cluster", "transfer-leader", &bed[stranger].address()]);
+    let non_member = bed.add_node();
+    let result = bed[other].run(&["cluster", "transfer-leader", &bed[non_member].address()]);
     assert!(result.is_err(), "{result:?}");
 }
 
@@ -47,7 +47,7 @@ fn sigterm_transfers_leadership_before_the_leader_exits() {
 
     bed[leader].signal(Signal::TERM);
     let (mut acknowledged, mut pause) = (Instant::now(), Duration::ZERO);
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         let has_moved = followers.iter().any(|&node| bed[node].endpoint().is_leader());
         if bed[followers[0]].endpoint().publish("app", "v2").is_ok() {
@@ -57,7 +57,7 @@ fn sigterm_transfers_leadership_before_the_leader_exits() {
                 break;
             }
         }
-        assert!(began.elapsed() < DEADLINE, "no follower became the leader");
+        assert!(started_at.elapsed() < DEADLINE, "no follower became the leader");
         std::thread::sleep(Duration::from_millis(5));
     }
     println!("the longest pause between acknowledged writes was {pause:?}");

@@ -42,7 +42,7 @@ fn read_typed(node: &Server) -> Read {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "d".to_owned() };
     let request = GetConfigRequest { key: Some(key) }.encode_to_vec();
     let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
-    let mut peer = RawPeer::greeted(node.grpc_address(), WAIT).expect("connect");
+    let mut peer = RawPeer::handshake(node.grpc_address(), WAIT).expect("connect");
     let headers = header_block("/nacre.config.v1.ConfigService/GetConfig");
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");

@@ -20,7 +20,7 @@ fn watch_status(node: &Server) -> Option<String> {
         WatchConfigRequest { key: Some(key), cached_md5: UNSEEN.into(), ..Default::default() };
     let request = request.encode_to_vec();
     let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
-    let mut peer = RawPeer::greeted(node.grpc_address(), WAIT).expect("connect");
+    let mut peer = RawPeer::handshake(node.grpc_address(), WAIT).expect("connect");
     let headers = header_block("/nacre.config.v1.ConfigService/WatchConfig");
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");

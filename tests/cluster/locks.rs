@@ -83,11 +83,11 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
 }
 
 fn a_disconnect_releases_locks_and_positions(nodes: &[TypedClient; 3]) {
-    let [holder, gone, next] =
+    let [holder, closing, next] =
         [0, 1, 2].map(|node| NacosClient::connect(&nodes[node], &node.to_string()));
     assert_eq!(holder.count("ACQUIRE", "crash"), Some(1));
-    assert_eq!([gone.wait("crash", false), next.wait("crash", false)], [Some(0), Some(1)]);
-    gone.client.close().expect("close");
+    assert_eq!([closing.wait("crash", false), next.wait("crash", false)], [Some(0), Some(1)]);
+    closing.client.close().expect("close");
     wait_until("the waiter leaves the queue", || nodes[2].waiters("crash") == ["2"]);
     holder.client.kill();
     next.expect_offer("crash");
@@ -155,8 +155,8 @@ fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &TypedCl
     let page = list(&app, "pageSize=1&pageNo=2");
     assert_eq!([&page["totalCount"], &page["pagesAvailable"]], [2, 2], "{page}");
     let row = &page["pageItems"][0];
-    let shown = [&row["name"], &row["holder"]["fencingToken"], &row["waiters"][0]["owner"]];
-    assert_eq!(shown, ["jobs/b", &*token.to_string(), "b"], "{page}");
+    let fields = [&row["name"], &row["holder"]["fencingToken"], &row["waiters"][0]["owner"]];
+    assert_eq!(fields, ["jobs/b", &*token.to_string(), "b"], "{page}");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     let token = nodes[first].acquire("typed", "a", LONG_MS, 0).expect("a free lock");
     let (owned, legacy) =
         (NacosClient::connect(&nodes[first], "a"), NacosClient::connect(&nodes[first], ""));
-    let stranger = NacosClient::connect(&nodes[second], "");
+    let other_client = NacosClient::connect(&nodes[second], "");
     assert_eq!([owned.count("ACQUIRE", "owned"), legacy.count("ACQUIRE", "legacy")], [Some(1); 2]);
     let are_held = |node: usize| {
         for name in ["typed", "owned", "legacy"] {
@@ -188,7 +188,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     are_held(second);
     bed[first].start();
     bed.wait_healthy(&[0, 1, 2]);
-    assert_eq!(stranger.count("RELEASE", "legacy"), None, "it was connected before the grant");
+    assert_eq!(other_client.count("RELEASE", "legacy"), None, "it was connected before the grant");
 
     let leader = bed.leader(&[0, 1, 2]);
     let (survivor, last) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -221,7 +221,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     });
 }
 
-/// Both APIs name the reason while the cluster version is too low.
+/// Asserts that both APIs reject locks and cite the cluster version.
 pub fn assert_rejected_by_version(node: &TypedClient) {
     let status = node.try_acquire("k", "a", 1).unwrap_err();
     assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");

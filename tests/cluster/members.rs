@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 /// Runs `nacre cluster` on a node. Returns its output and whether it succeeded.
-fn cluster(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, bool) {
+fn cluster_command(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, bool) {
     let data = nodes.nodes[node].home().join("data");
     let mut command = Command::new(binary());
     command.arg("cluster").args(arguments).arg("--data").arg(data);
@@ -32,14 +32,14 @@ fn invited_node_joins_and_removed_node_exits() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
     let newcomer = nodes.spawn_another();
-    let (output, is_done) = cluster(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
+    let (output, is_done) = cluster_command(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
     assert!(is_done, "{output}");
     nodes.nodes[newcomer].wait();
     until("it has what was written before", || nodes.content(newcomer, "kept").is_some());
     until("all know it", || (0..4).all(|node| members(&nodes, node).len() == 4));
 
     let address = nodes.nodes[0].address();
-    let (output, is_done) = cluster(&nodes, 2, &["remove", &address]);
+    let (output, is_done) = cluster_command(&nodes, 2, &["remove", &address]);
     assert!(is_done, "{output}");
     until("the others know it", || (1..4).all(|node| !members(&nodes, node).contains(&address)));
     let logs_removal =
@@ -56,9 +56,11 @@ fn invited_node_joins_and_removed_node_exits() {
 fn two_members_are_removed_in_a_row() {
     let nodes = Nodes::start(3);
     let addresses = [0, 1].map(|node| nodes.nodes[node].address());
-    until("the first one leads", || cluster(&nodes, 2, &["transfer-leader", &addresses[0]]).1);
+    until("the first one leads", || {
+        cluster_command(&nodes, 2, &["transfer-leader", &addresses[0]]).1
+    });
     for address in &addresses {
-        let (output, is_done) = cluster(&nodes, 2, &["remove", address]);
+        let (output, is_done) = cluster_command(&nodes, 2, &["remove", address]);
         assert!(is_done, "{output}");
     }
     until("the last one accepts writes", || nodes.publish(2, "kept", "alone"));
@@ -70,15 +72,15 @@ fn new_node_replaces_a_member() {
     assert!(nodes.publish(0, "kept", "before"));
     let (old, newcomer) = (nodes.nodes[2].address(), nodes.spawn_another());
     let address = nodes.nodes[newcomer].address();
-    let (output, is_done) = cluster(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
+    let (output, is_done) = cluster_command(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
     assert!(!is_done && output.contains("127.0.0.1:1 is not a member"), "{output}");
-    let (output, is_done) = cluster(&nodes, 0, &["replace", &old, &address]);
+    let (output, is_done) = cluster_command(&nodes, 0, &["replace", &old, &address]);
     assert!(is_done, "{output}");
     nodes.nodes[newcomer].wait();
     until("the old one ends", || nodes.nodes[2].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.publish(newcomer, "kept", "after"));
     until("the others know the new one", || {
-        let (output, _) = cluster(&nodes, 0, &["status"]);
+        let (output, _) = cluster_command(&nodes, 0, &["status"]);
         output.contains(&address) && !output.contains(&old)
     });
 }
@@ -89,36 +91,37 @@ fn removal_that_would_lose_the_quorum_is_rejected() {
     nodes.nodes[2].kill();
     until("two of three write", || nodes.publish(0, "kept", "here"));
     until("a removal that would end the majority is refused", || {
-        let (output, is_done) = cluster(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
+        let (output, is_done) = cluster_command(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
         assert!(!is_done, "{output}");
         output.contains("less than a quorum")
     });
-    let (output, is_done) = cluster(&nodes, 0, &["remove", "127.0.0.1:1"]);
+    let (output, is_done) = cluster_command(&nodes, 0, &["remove", "127.0.0.1:1"]);
     assert!(!is_done && output.contains("is not a member"), "{output}");
 }
 
 #[test]
 fn invitations_are_validated_shown_cancelled_and_limited() {
     let nodes = Nodes::start(2);
-    let (output, is_done) = cluster(&nodes, 0, &["add", "no-port"]);
+    let (output, is_done) = cluster_command(&nodes, 0, &["add", "no-port"]);
     assert!(!is_done && output.contains("expected HOST:PORT"), "{output}");
     let (own, other) = (nodes.nodes[0].address(), nodes.nodes[1].address());
-    let (output, is_done) = cluster(&nodes, 0, &["replace", &own, &other]);
+    let (output, is_done) = cluster_command(&nodes, 0, &["replace", &own, &other]);
     assert!(!is_done && output.contains("already a member"), "{output}");
-    assert!(cluster(&nodes, 0, &["replace", &other, "127.0.0.1:99"]).1);
-    let invited = |node| cluster(&nodes, node, &["status"]).0.contains("invited 127.0.0.1:99");
+    assert!(cluster_command(&nodes, 0, &["replace", &other, "127.0.0.1:99"]).1);
+    let invited =
+        |node| cluster_command(&nodes, node, &["status"]).0.contains("invited 127.0.0.1:99");
     assert!(invited(0) && invited(1));
-    assert!(cluster(&nodes, 1, &["remove", "127.0.0.1:99"]).1);
+    assert!(cluster_command(&nodes, 1, &["remove", "127.0.0.1:99"]).1);
     assert!(!invited(0) && !invited(1));
     for port in 1..=65 {
-        let (output, is_done) = cluster(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
+        let (output, is_done) = cluster_command(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
         assert_eq!(is_done, port <= 64, "{output}");
         assert_eq!(output.contains("64 invited nodes"), port > 64, "{output}");
     }
 }
 
 #[test]
-fn an_election_timeout_of_too_few_heartbeats_is_rejected() {
+fn too_short_election_timeout_is_rejected() {
     let mut nodes = Nodes::spawn_with(2, vec!["nacre.raft.heartbeat-ms=500".to_owned()]);
     until("it exits", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.nodes[0].log_tail().contains("at least 5 times nacre.raft.heartbeat-ms"));
@@ -141,7 +144,7 @@ fn an_address_server_lists_the_members() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("its address").port();
     let count = 3;
-    let answer = |list: String| {
+    let serve_list = |list: String| {
         thread::spawn(move || {
             for _ in 0..count {
                 let request = MockRequest::accept(&listener);
@@ -150,7 +153,7 @@ fn an_address_server_lists_the_members() {
             }
         });
     };
-    let mut cluster = Nodes::with_address_server(count, port, answer);
+    let mut cluster = Nodes::with_address_server(count, port, serve_list);
     until("a write is taken", || cluster.publish(0, "listed", "1"));
     until("all know it", || {
         (0..count).all(|node| cluster.content(node, "listed") == Some("1".into()))

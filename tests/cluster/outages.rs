@@ -3,8 +3,8 @@
 //!
 //!     tests/run --test faults cluster::outages::a_restart -- --nocapture
 //!
-//! The fourth, one client that does not read, is
-//! `tests/run --test server wire::one_slow_reader -- --nocapture`.
+//! A fourth outage, a client that does not read, is covered by `tests/run --test server
+//! wire::one_slow_reader -- --nocapture`.
 
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use nacre_testkit::http::{get_text, send};
@@ -32,9 +32,9 @@ fn node_addresses(nodes: &Nodes) -> Vec<NodeAddresses> {
 #[test]
 fn a_restart_pushes_no_empty_list() {
     let mut nodes = Nodes::start(3);
-    let places = node_addresses(&nodes);
-    let mut clients = Clients::start_providers(places.clone());
-    let all_healthy = |round| places.iter().all(|node| is_healthy(*node, round));
+    let addresses = node_addresses(&nodes);
+    let mut clients = Clients::start_providers(addresses.clone());
+    let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are there", || all_healthy(0));
     clients.start_load();
     for (round, node) in (1..).zip(&mut nodes.nodes) {
@@ -119,15 +119,15 @@ fn edits_of_the_member_file_change_no_member() {
     let files: Vec<_> = nodes.nodes.iter().map(|node| node.home().join("data/conf")).collect();
     let members = |nodes: &Nodes, node: usize| {
         let path = "/nacos/v3/admin/core/cluster/node/list";
-        let answer = get_text(nodes.nodes[node].http_port(), path).unwrap_or_default();
+        let response = get_text(nodes.nodes[node].http_port(), path).unwrap_or_default();
         let all = nodes.nodes.iter().map(|node| format!("\"{}\"", node.address()));
-        all.into_iter().filter(|address| answer.contains(address)).count()
+        all.into_iter().filter(|address| response.contains(address)).count()
     };
-    let is_over = AtomicBool::new(false);
+    let is_stopped = AtomicBool::new(false);
     thread::scope(|scope| {
-        let _end = StopGuard(&is_over);
+        let _end = StopGuard(&is_stopped);
         for writer in 0..2 {
-            let (files, is_over) = (&files, &is_over);
+            let (files, is_stopped) = (&files, &is_stopped);
             scope.spawn(move || {
                 let texts = ["", "127.0.0.1:1\n", "127.0.0.1:1\n127.0", "\0\0\n10.0.0.9:8848\n"];
                 for text in texts.iter().cycle().skip(writer) {
@@ -136,7 +136,7 @@ fn edits_of_the_member_file_change_no_member() {
                         fs::write(file.join("cluster.conf"), text).expect("write the file");
                     }
                     thread::sleep(EDIT_INTERVAL);
-                    if is_over.load(Ordering::Relaxed) {
+                    if is_stopped.load(Ordering::Relaxed) {
                         return;
                     }
                 }

@@ -2,7 +2,7 @@
 //! simulation of `nacre-shards`.
 
 use super::availability::{ALL, assert_listed, connect, register_provider, wait_listed};
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, ServiceName};
 use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
 use nacre_testkit::http::{Client as HttpClient, Response};
@@ -27,12 +27,13 @@ fn wait_redirected(client: &Client) {
     });
 }
 
-fn subscribe_typed(bed: &Testbed, node: usize, name: &str) -> Messages<SubscribeResponse> {
+fn subscribe_typed(bed: &Testbed, node: usize, name: &str) -> GrpcStream<SubscribeResponse> {
     let path = "/nacre.naming.v1.NamingService/Subscribe";
-    let mut call = Messages::open(bed[node].endpoint().grpc(), path, &[], DEADLINE).expect("open");
+    let mut call =
+        GrpcStream::open(bed[node].endpoint().grpc(), path, &[], DEADLINE).expect("open");
     let service = Some(Service { name: name.into(), ..Service::default() });
     call.send(&SubscribeRequest { service, ..SubscribeRequest::default() }).expect("send");
-    call.end().expect("end the request");
+    call.half_close().expect("end the request");
     call.next(DEADLINE).expect("the first list");
     call
 }
@@ -58,7 +59,7 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     assert_eq!(send(&bed, leader, "PUT", INSTANCE, &disable).status, 200);
 
     wait_until("unready followers", || {
-        [first, second].iter().all(|of| !bed[*of].endpoint().is_ready())
+        [first, second].iter().all(|follower| !bed[*follower].endpoint().is_ready())
     });
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
     let list = send(&bed, first, "GET", "/nacos/v1/ns/instance/list", &disable[..1]);
@@ -80,10 +81,10 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     assert_listed(&bed, &ALL, "orders", 0);
     let applied = || bed[leader].status().json["store"]["applied"].as_u64().expect("an index");
     let before = applied();
-    let own = nacre_client::instance("192.0.2.1", 80, &[]);
-    provider.deregister(&ServiceName::public("orders"), &own).expect("it is still connected");
+    let instance = nacre_client::instance("192.0.2.1", 80, &[]);
+    provider.deregister(&ServiceName::public("orders"), &instance).expect("it is still connected");
     wait_until("the removal of the unused override", || applied() > before);
-    provider.register(&ServiceName::public("orders"), &own).expect("register");
+    provider.register(&ServiceName::public("orders"), &instance).expect("register");
     wait_listed(&bed, &ALL, "orders", 1);
 }
 
@@ -98,7 +99,7 @@ fn followers_accept_writes_when_they_cannot_reach_the_leader() {
 }
 
 #[test]
-fn a_member_that_refuses_connections_keeps_its_providers_but_not_the_dead_ones_of_others() {
+fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=3600000"]);
     let provider = register_provider(&bed, 2, "live");
     wait_listed(&bed, &ALL, "live", 1);
@@ -108,10 +109,12 @@ fn a_member_that_refuses_connections_keeps_its_providers_but_not_the_dead_ones_o
         let query = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", &port)];
         wait_until("a registration", || send(&bed, 0, "POST", INSTANCE, &query).status == 200);
     }
-    [Rule::REJECT.to(2), Rule::REJECT.from(2)].into_iter().for_each(|of| bed.network.add_rule(of));
+    [Rule::REJECT.to(2), Rule::REJECT.from(2)]
+        .into_iter()
+        .for_each(|rule| bed.network.add_rule(rule));
     wait_redirected(&provider);
-    let beat = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", "1")];
-    let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &beat);
+    let heartbeat = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", "1")];
+    let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &heartbeat);
     assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
     wait_listed(&bed, &[0, 1], "dead", 0);
     // With the wait above, longer than a stopped node's instances are retained.

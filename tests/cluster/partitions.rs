@@ -1,7 +1,7 @@
 //! Cuts links between nodes while clients run. The majority keeps accepting writes, the minority
 //! rejects them, and all nodes converge when the links are restored.
 
-use crate::cluster::clients::{Clients, NodeAddresses, is_healthy, publishes};
+use crate::cluster::clients::{Clients, NodeAddresses, is_healthy, try_publish};
 use crate::cluster::hosts::Hosts;
 use nacre_testkit::http::get_text;
 use nacre_testkit::wait::until;
@@ -12,7 +12,7 @@ const NODES: u8 = 3;
 
 /// How many times each host is partitioned in every direction; each round takes a minute. If unset,
 /// each host is partitioned once.
-const ALL: &str = "NACRE_ALL_PARTITIONS";
+const ROUNDS_VARIABLE: &str = "NACRE_ALL_PARTITIONS";
 
 /// Longer than an election, shorter than the retention of an unreachable node's instances.
 const PARTITION_DURATION: Duration = Duration::from_secs(5);
@@ -48,45 +48,51 @@ fn for_each_link(hosts: &Hosts, victim: u8, direction: Direction, action: fn(&Ho
 fn majority_keeps_serving_and_all_nodes_converge() {
     let Some(mut hosts) = Hosts::create(NODES) else { return };
     hosts.start(NODES);
-    let places: Vec<NodeAddresses> = (1..=NODES)
+    let addresses: Vec<NodeAddresses> = (1..=NODES)
         .map(|host| NodeAddresses { http: hosts.http(host), grpc: hosts.grpc(host) })
         .collect();
     let ready = "/nacos/v3/console/health/readiness";
-    until("all nodes serve", || places.iter().all(|node| get_text(node.http, ready).is_some()));
-    let mut clients = Clients::start_providers(places.clone());
-    let all_healthy = |round| places.iter().all(|node| is_healthy(*node, round));
+    until("all nodes serve", || addresses.iter().all(|node| get_text(node.http, ready).is_some()));
+    let mut clients = Clients::start_providers(addresses.clone());
+    let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are there", || all_healthy(0));
     clients.start_load();
 
     let mut round = 0;
-    let times = std::env::var(ALL).ok().map(|times| times.parse().expect("a number of times"));
+    let times =
+        std::env::var(ROUNDS_VARIABLE).ok().map(|times| times.parse().expect("a number of times"));
     let all = times.is_some();
-    let ways_to_cut = [Direction::Both, Direction::Out, Direction::In].repeat(times.unwrap_or(1));
-    for (own, way) in (1..).zip(ways_to_cut) {
-        for victim in (1..=NODES).filter(|victim| all || *victim == own) {
+    let directions = [Direction::Both, Direction::Out, Direction::In].repeat(times.unwrap_or(1));
+    for (host_number, direction) in (1..).zip(directions) {
+        for victim in (1..=NODES).filter(|victim| all || *victim == host_number) {
             round += 1;
-            for_each_link(&hosts, victim, way, Hosts::cut);
-            let began = Instant::now();
+            for_each_link(&hosts, victim, direction, Hosts::cut);
+            let started_at = Instant::now();
             let others = || (1..=NODES).filter(|host| *host != victim);
             until("the majority takes writes", || {
-                others().all(|host| publishes(places[usize::from(host - 1)], "more", "of-them"))
+                others()
+                    .all(|host| try_publish(addresses[usize::from(host - 1)], "more", "of-them"))
             });
-            let gap = began.elapsed();
-            if way == Direction::Both {
-                let alone = places[usize::from(victim - 1)];
-                let began = Instant::now();
-                assert!(!publishes(alone, "fewer", "of-them"), "a minority takes no write");
-                assert!(began.elapsed() < REJECTION_TIMEOUT, "after {:?}", began.elapsed());
-                let read = get_text(alone.http, "/nacos/v1/cs/configs?dataId=swapped&group=g");
+            let gap = started_at.elapsed();
+            if direction == Direction::Both {
+                let isolated = addresses[usize::from(victim - 1)];
+                let started_at = Instant::now();
+                assert!(!try_publish(isolated, "fewer", "of-them"), "a minority takes no write");
+                assert!(
+                    started_at.elapsed() < REJECTION_TIMEOUT,
+                    "after {:?}",
+                    started_at.elapsed()
+                );
+                let read = get_text(isolated.http, "/nacos/v1/cs/configs?dataId=swapped&group=g");
                 assert!(read.is_some(), "but it is read");
             }
-            sleep(PARTITION_DURATION.saturating_sub(began.elapsed()));
-            for_each_link(&hosts, victim, way, Hosts::heal);
-            let began = Instant::now();
+            sleep(PARTITION_DURATION.saturating_sub(started_at.elapsed()));
+            for_each_link(&hosts, victim, direction, Hosts::heal);
+            let started_at = Instant::now();
             until("all nodes are whole", || all_healthy(round));
             println!(
-                "{way:?} of {victim}: others write after {gap:?}, whole after {:?}",
-                began.elapsed()
+                "{direction:?} of {victim}: others write after {gap:?}, whole after {:?}",
+                started_at.elapsed()
             );
             clients.assert_watchers_running();
         }

@@ -6,7 +6,7 @@ use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
 #[test]
-fn a_reset_revokes_on_every_node() {
+fn password_reset_revokes_tokens_on_every_node() {
     let nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);
     let send = |node: usize, method: &str, target: &str, token: &str| {
         let request = http::request(&nodes.nodes[node], method, &format!("/nacos{target}"));

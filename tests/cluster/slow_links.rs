@@ -29,10 +29,10 @@ fn replicate_large_config(link: Link, bytes: usize) {
     bed.network.set_links(&ALL, &ALL, link);
     bed.publish(leader, "small", "v1");
     let before = followers.map(|node| bed.network.bytes_sent_to(node));
-    let began = Instant::now();
+    let started_at = Instant::now();
     let endpoint = bed[leader].endpoint().with_timeout(DEADLINE);
     endpoint.publish("large", &large).expect("the large config is acknowledged");
-    println!("{bytes} bytes were acknowledged after {:?}", began.elapsed());
+    println!("{bytes} bytes were acknowledged after {:?}", started_at.elapsed());
     bed.publish(leader, "small", "v2");
     bed.wait_content(&ALL, "small", "v2");
     bed.wait_content(&ALL, "large", &large);

@@ -16,12 +16,12 @@ fn plaintext_and_idle_connections_are_closed() {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         stream.write_all(payload).expect("write");
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         // The connection may be reset; what counts is that it ends.
-        let ended = stream.read_to_end(&mut answer);
-        let late = ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
-        assert!(!late, "it is still open");
-        assert!(answer.len() < 100, "an alert at most: {answer:?}");
+        let ended = stream.read_to_end(&mut response);
+        let timed_out = ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
+        assert!(!timed_out, "it is still open");
+        assert!(response.len() < 100, "an alert at most: {response:?}");
     }
     until("it takes writes", || nodes.publish(0, "still", "here"));
 }
@@ -34,16 +34,20 @@ fn secret_is_rotated_without_downtime() {
     let steps = [format!("{old}\n{new}"), format!("{new}\n{old}"), new.to_owned()];
     for (step, secret) in (1..).zip(&steps) {
         nodes.set_secret(secret);
-        let times = |log: String| log.matches("reloaded the cluster secret").count();
-        until("both have read it", || nodes.nodes.iter().all(|of| times(of.log_tail()) == step));
+        let reloads = |log: String| log.matches("reloaded the cluster secret").count();
+        until("both have read it", || {
+            nodes.nodes.iter().all(|node| reloads(node.log_tail()) == step)
+        });
     }
     nodes.nodes[1].kill();
     nodes.nodes[1].start_again();
     until("both are a majority", || nodes.publish(1, "still", "here"));
     nodes.set_secret("short");
-    let stays = |log: String| {
+    let keeps_previous = |log: String| {
         log.contains("keeping the previous one error=the secret must have at least 16")
     };
-    until("a wrong one is refused", || nodes.nodes.iter().all(|of| stays(of.log_tail())));
+    until("a wrong one is refused", || {
+        nodes.nodes.iter().all(|node| keeps_previous(node.log_tail()))
+    });
     until("it takes writes", || nodes.publish(0, "still", "there"));
 }

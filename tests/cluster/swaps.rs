@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     Done,
-    /// Another write came first.
+    /// The compare-and-swap failed: another write came first.
     Lost,
     /// No response, or one that leaves the outcome unknown.
     Unknown,

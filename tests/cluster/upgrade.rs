@@ -12,7 +12,7 @@ use nacre_testkit::wait::until;
 use std::time::Instant;
 
 /// Names the binary of the older version.
-const OLD: &str = "NACRE_OLD_BIN";
+const OLD_BIN_VARIABLE: &str = "NACRE_OLD_BIN";
 
 /// The cluster version in force on a node. Binaries without the metric have version 1.
 pub fn cluster_version(node: &Server) -> u16 {
@@ -32,21 +32,24 @@ pub fn await_supported_version(nodes: &Nodes) -> u16 {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn an_older_version_is_replaced_node_by_node() {
-    let Some(old) = std::env::var_os(OLD) else {
-        nacre_testkit::skip::skipped(&format!("{OLD} is not set; see tests/cluster/upgrade"));
+    let Some(old) = std::env::var_os(OLD_BIN_VARIABLE) else {
+        nacre_testkit::skip::skipped(&format!(
+            "{OLD_BIN_VARIABLE} is not set; see tests/cluster/upgrade"
+        ));
         return;
     };
     let mut nodes = Nodes::start_as(old.into(), 3);
-    let places: Vec<NodeAddresses> = nodes.nodes.iter().map(NodeAddresses::from_server).collect();
-    let mut clients = Clients::start_providers(places.clone());
-    let all_healthy = |round| places.iter().all(|node| is_healthy(*node, round));
+    let addresses: Vec<NodeAddresses> =
+        nodes.nodes.iter().map(NodeAddresses::from_server).collect();
+    let mut clients = Clients::start_providers(addresses.clone());
+    let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are there", || all_healthy(0));
     clients.start_load();
     let initial = await_supported_version(&nodes);
     let mut written = Vec::new();
-    for (round, index) in (1..).zip(0..places.len()) {
+    for (round, index) in (1..).zip(0..addresses.len()) {
         // Every node, old or new, takes a write that must survive the rest of the upgrade.
-        for writer in 0..places.len() {
+        for writer in 0..addresses.len() {
             let name = format!("before-{round}-through-{writer}");
             until("a write is acknowledged", || nodes.publish(writer, &name, &name));
             written.push(name);
@@ -58,15 +61,15 @@ fn an_older_version_is_replaced_node_by_node() {
             }
         }
         let node = &mut nodes.nodes[index];
-        let began = Instant::now();
+        let started_at = Instant::now();
         node.set_binary(binary());
         node.terminate();
         node.start_again();
-        let took = began.elapsed();
+        let took = started_at.elapsed();
         until("all nodes are whole", || all_healthy(round));
         println!(
             "node {round} is replaced after {took:?}, all are whole after {:?}",
-            began.elapsed()
+            started_at.elapsed()
         );
         clients.assert_watchers_running();
     }
@@ -77,7 +80,7 @@ fn an_older_version_is_replaced_node_by_node() {
     let locks = TypedClient::new(nodes.nodes[0].grpc_address(), "");
     assert!(locks.acquire("k", "a", 1, 0).is_some());
     clients.finish();
-    for node in 0..places.len() {
+    for node in 0..addresses.len() {
         for name in &written {
             assert_eq!(nodes.content(node, name).as_ref(), Some(name), "on node {node}");
         }

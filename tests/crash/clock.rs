@@ -31,8 +31,8 @@ impl SkewedServer {
         let library = shim::build(home.path(), "clock_shift.c")?;
         let shift = home.path().join("shift");
         fs::write(&shift, seconds.to_string()).expect("set the clock");
-        let named = shim::text(&shift);
-        let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_CLOCK_SHIFT", &named)];
+        let shift_path = shim::text(&shift);
+        let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_CLOCK_SHIFT", &shift_path)];
         Some(Self { server: Server::start_in(home, arguments, &environment), shift })
     }
 
@@ -57,22 +57,22 @@ impl SkewedServer {
         let client = connect(self.server.grpc_address()).expect("connect");
         assert_eq!(publish_sized(&client, "timed", number, 100), Outcome::Done);
         let body = json!({"dataId": "timed", "group": "CRASH", "tenant": ""}).to_string();
-        let answer = client.call_raw("ConfigQueryRequest", body.as_bytes(), &[]).expect("query");
-        answer.json().expect("JSON")["lastModified"].as_i64().expect("a number")
+        let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &[]).expect("query");
+        response.json().expect("JSON")["lastModified"].as_i64().expect("a number")
     }
 
     /// Waits until the server's time follows the machine's clock again.
     fn wait_for_correct_time(&self) {
         let mut number = 1_000;
         until("time follows the clock", || {
-            let now_ms = machine_ms();
+            let now_ms = system_time_ms();
             number += 1;
             (now_ms..now_ms + 60_000).contains(&self.published_ms(number))
         });
     }
 }
 
-fn machine_ms() -> i64 {
+fn system_time_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     i64::try_from(now.as_millis()).expect("before the end of time")
 }
@@ -102,7 +102,7 @@ fn revisions_and_timestamps_survive_restart_with_earlier_clock() {
 #[test]
 fn time_follows_a_clock_corrected_after_startup() {
     let Some(shifted) = SkewedServer::start(-20_000 * DAY_S) else { return };
-    assert!(shifted.published_ms(0) < machine_ms() - 19_999 * DAY_S * 1_000);
+    assert!(shifted.published_ms(0) < system_time_ms() - 19_999 * DAY_S * 1_000);
     let revision = shifted.revision();
     shifted.set(0);
     shifted.wait_for_correct_time();
@@ -141,10 +141,10 @@ fn revisions_follow_the_clock_across_restarts_and_do_not_decrease_after_a_restor
         shifted.server.kill();
         shifted.server.start_again();
     }
-    assert!(shifted.revision() < machine_ms() + 10_000);
+    assert!(shifted.revision() < system_time_ms() + 10_000);
 
     shifted.set(DAY_S / 3);
-    until("revisions are ahead", || shifted.revision() > machine_ms() + DAY_S * 250);
+    until("revisions are ahead", || shifted.revision() > system_time_ms() + DAY_S * 250);
     let before = shifted.revision();
     shifted.server.kill();
     shifted.set(0);

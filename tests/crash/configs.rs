@@ -1,5 +1,5 @@
-//! Configs whose content, type and data key follow from key and number: a query shows whether a
-//! value was ever written, and whether all of its parts come from one write.
+//! Configs whose content, type and data key are derived from key and number, so a query shows
+//! whether a value was ever written, and whether all of its parts come from one write.
 
 use nacre_client::{Client, ClientError, Profile};
 use nacre_loadgen::md5::Md5;
@@ -21,7 +21,7 @@ const TYPES: [&str; 4] = ["text", "yaml", "properties", "xml"];
 pub const FULL: &str = "The server's disk is full, nothing can be written.";
 pub const FAILED: &str = "The server's disk failed, nothing can be written.";
 pub const STOPPING: &str = "The server is stopping, please try another server.";
-const LOST: &str = "Cas publish fail, server md5 may have changed.";
+const CAS_FAILED: &str = "Cas publish fail, server md5 may have changed.";
 /// The message for a write that was in progress when the store stopped.
 pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 
@@ -44,7 +44,6 @@ pub struct StoredConfig {
     pub md5: String,
 }
 
-/// A config client.
 pub fn connect(address: SocketAddr) -> Result<Client, ClientError> {
     let mut client = Client::connect(address, Profile::module("config"))?;
     client.set_call_timeout(WAIT);
@@ -54,13 +53,13 @@ pub fn connect(address: SocketAddr) -> Result<Client, ClientError> {
 /// Mostly small contents, some of many pages. New keys may have larger ones, since they are read
 /// seldom.
 fn content(key: &str, number: u64) -> String {
-    let drawn = mix(number ^ mix(key.len() as u64));
-    let bytes = match drawn % 32 {
+    let hash = mix(number ^ mix(key.len() as u64));
+    let bytes = match hash % 32 {
         0 if key.starts_with(HEAVY) => 800_000,
         1..=7 if key.starts_with(HEAVY) => 250_000,
         0 => 60_000,
         1..=4 => 9_000,
-        _ => 40 + drawn as usize % 400,
+        _ => 40 + hash as usize % 400,
     };
     sized(key, number, bytes)
 }
@@ -104,27 +103,26 @@ fn publish_content(
     outcome(client, "ConfigPublishRequest", &body)
 }
 
-/// Removes a key.
 pub fn remove(client: &Client, key: &str) -> Outcome {
     let body = json!({"dataId": key, "group": GROUP, "tenant": "", "tag": null});
     outcome(client, "ConfigRemoveRequest", &body)
 }
 
 fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
-    let answer = match client.call_raw(kind, body.to_string().as_bytes(), &[]) {
-        Ok(answer) => answer.json().expect("answers are JSON"),
+    let response = match client.call_raw(kind, body.to_string().as_bytes(), &[]) {
+        Ok(response) => response.json().expect("answers are JSON"),
         Err(error) => return Outcome::Unknown(error.to_string()),
     };
-    let message = answer["message"].as_str().unwrap_or_default();
-    match (answer["resultCode"].as_i64(), message) {
+    let message = response["message"].as_str().unwrap_or_default();
+    match (response["resultCode"].as_i64(), message) {
         (Some(200), _) => Outcome::Done,
-        (_, LOST) => Outcome::Lost,
+        (_, CAS_FAILED) => Outcome::Lost,
         (_, UNKNOWN) => Outcome::Unknown(message.to_owned()),
         (_, FULL | FAILED | STOPPING) => {
-            assert_eq!(answer["errorCode"], 503, "{answer}");
+            assert_eq!(response["errorCode"], 503, "{response}");
             Outcome::Rejected(message.to_owned())
         }
-        _ => panic!("a write is answered {answer}"),
+        _ => panic!("a write is answered {response}"),
     }
 }
 
@@ -135,31 +133,29 @@ fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
 pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientError> {
     let body = json!({"dataId": key, "group": GROUP, "tenant": ""});
     let body = body.to_string();
-    let answer = client.call_raw("ConfigQueryRequest", body.as_bytes(), &[])?.json()?;
-    if answer["errorCode"] == 300 && answer["message"] == "config data not exist" {
+    let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &[])?.json()?;
+    if response["errorCode"] == 300 && response["message"] == "config data not exist" {
         return Ok(None);
     }
     Ok(Some(
-        consistent_value(key, &answer).unwrap_or_else(|| panic!("{key} is half visible: {answer}")),
+        consistent_value(key, &response)
+            .unwrap_or_else(|| panic!("{key} is half visible: {response}")),
     ))
 }
 
 /// The write that all parts of a response come from, or `None` if they are inconsistent.
 fn consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
-    let found = response["content"].as_str()?;
-    let number = found.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
-    let sum = Md5::default().hex(found.as_bytes());
-    let same = sized(key, number, found.len()) == found
-        && response["md5"] == sum.as_str()
+    let content = response["content"].as_str()?;
+    let number = content.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
+    let md5 = Md5::default().hex(content.as_bytes());
+    let same = sized(key, number, content.len()) == content
+        && response["md5"] == md5.as_str()
         && response["contentType"] == kind(number)
         && response["encryptedDataKey"] == data_key(number).as_str();
-    same.then_some(StoredConfig { number, md5: sum })
+    same.then_some(StoredConfig { number, md5 })
 }
 
 /// A gauge or counter by its name.
-///
-/// # Panics
-/// If there is none of this name.
 pub fn metric(server: &Server, name: &str) -> f64 {
     nacre_testkit::http::metric(server, name).unwrap_or_else(|| panic!("no series {name}"))
 }
@@ -167,18 +163,18 @@ pub fn metric(server: &Server, name: &str) -> f64 {
 #[test]
 fn value_mixed_from_two_writes_is_detected() {
     let md5 = |text: &str| Md5::default().hex(text.as_bytes());
-    let answer = |content: &str, number: u64| {
+    let response = |content: &str, number: u64| {
         json!({"content": content, "md5": md5(content), "contentType": kind(number),
             "encryptedDataKey": data_key(number)})
     };
     let (old, new) = (content("k", 1), content("k", 2));
-    let found = consistent_value("k", &answer(&old, 1)).map(|found| found.number);
+    let found = consistent_value("k", &response(&old, 1)).map(|found| found.number);
     assert_eq!(found, Some(1));
-    assert_eq!(consistent_value("k", &answer(&old, 2)), None, "the type of another write");
-    assert_eq!(consistent_value("other", &answer(&old, 1)), None);
+    assert_eq!(consistent_value("k", &response(&old, 2)), None, "the type of another write");
+    assert_eq!(consistent_value("other", &response(&old, 1)), None);
     let torn = format!("{}{}", &old[..12], &new[12..]);
-    assert_eq!(consistent_value("k", &answer(&torn, 1)), None);
-    let mut sum = answer(&old, 1);
+    assert_eq!(consistent_value("k", &response(&torn, 1)), None);
+    let mut sum = response(&old, 1);
     sum["md5"] = md5(&new).into();
     assert_eq!(consistent_value("k", &sum), None);
 }

@@ -11,7 +11,7 @@ use std::fs;
 const DISK_BYTES: u64 = 64 << 20;
 /// Size of a file that first fills the disk and is later removed.
 const BALLAST_BYTES: usize = 36 << 20;
-/// More publishes than fit beside that file.
+/// More publishes than fit next to the ballast file.
 const PUBLISHES_MAX: usize = 1_000;
 
 /// A disk that is more than half full.
@@ -94,7 +94,7 @@ fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     full.expect_err("the disk is full");
     let provider = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     let instances: Vec<_> = (1..=500).map(|port| instance("127.0.0.2", port, &[])).collect();
-    provider.batch(&ServiceName::public("s"), &instances).expect("register");
+    provider.batch_register(&ServiceName::public("s"), &instances).expect("register");
     let errors = || metric(&server, "nacre_instances_file_errors_total");
     until("the append and a snapshot fail", || errors() >= 2.0);
     until("the partial snapshot is removed", || !mount.data().join("instances.part").exists());

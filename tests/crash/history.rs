@@ -7,16 +7,16 @@
 use std::collections::HashMap;
 
 /// Nanoseconds since the start of the test.
-pub type Moment = u64;
+pub type Timestamp = u64;
 
 /// A client operation, with the times of its request and response.
 #[derive(Debug, Clone)]
 pub struct Operation {
     pub key: usize,
     pub kind: OperationKind,
-    pub begin: Moment,
+    pub begin: Timestamp,
     /// `None` without a response: it may have taken effect at any later time, or never.
-    pub end: Option<Moment>,
+    pub end: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,9 +42,6 @@ pub enum WriteOutcome {
 
 /// Checks the operations on one key that held `base` before them, and returns its last value in the
 /// order of writes. Unconditional writes are ordered by their numbers.
-///
-/// # Errors
-/// A sentence that says what is not linearizable.
 pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
     let (positions, last) = order(base, operations)?;
     let mut placed = Vec::new();
@@ -87,7 +84,7 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
 fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64), String> {
     let mut positions = HashMap::from([(base, 0)]);
     let mut next: HashMap<u64, u64> = HashMap::new();
-    let (mut happened, mut conditional) = (0, false);
+    let (mut applied_count, mut conditional) = (0, false);
     let read: std::collections::HashSet<u64> = operations
         .iter()
         .filter_map(|operation| match operation.kind {
@@ -97,15 +94,16 @@ fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64)
         .collect();
     let mut plain = Vec::new();
     for operation in operations {
-        let OperationKind::Write { number, replaces, outcome: ended } = operation.kind else {
+        let OperationKind::Write { number, replaces, outcome: outcome_kind } = operation.kind
+        else {
             continue;
         };
-        let did = ended == WriteOutcome::Done
-            || (ended == WriteOutcome::Unknown && read.contains(&number));
+        let applied = outcome_kind == WriteOutcome::Done
+            || (outcome_kind == WriteOutcome::Unknown && read.contains(&number));
         match replaces {
-            None if did => plain.push(number),
-            Some(before) if did => {
-                (happened, conditional) = (happened + 1, true);
+            None if applied => plain.push(number),
+            Some(before) if applied => {
+                (applied_count, conditional) = (applied_count + 1, true);
                 if let Some(other) = next.insert(before, number) {
                     return Err(format!("{number} and {other} both replaced {before}"));
                 }
@@ -123,8 +121,10 @@ fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64)
         positions.insert(*number, positions.len() as u64);
         last = *number;
     }
-    if conditional && positions.len() != happened + 1 {
-        return Err(format!("{happened} writes happened; from {base}, {last} is the last reached"));
+    if conditional && positions.len() != applied_count + 1 {
+        return Err(format!(
+            "{applied_count} writes happened; from {base}, {last} is the last reached"
+        ));
     }
     Ok((positions, last))
 }
@@ -180,32 +180,32 @@ fn check_failed_cas(
 mod tests {
     use super::*;
 
-    fn operation(kind: OperationKind, begin: Moment, end: impl Into<Option<Moment>>) -> Operation {
+    fn operation(
+        kind: OperationKind,
+        begin: Timestamp,
+        end: impl Into<Option<Timestamp>>,
+    ) -> Operation {
         Operation { key: 0, kind, begin, end: end.into() }
     }
 
-    fn read(number: u64, begin: Moment, end: Moment) -> Operation {
+    fn read(number: u64, begin: Timestamp, end: Timestamp) -> Operation {
         operation(OperationKind::Read(number), begin, end)
     }
 
-    fn put(number: u64, begin: Moment, end: Option<Moment>) -> Operation {
-        let ended = if end.is_some() { WriteOutcome::Done } else { WriteOutcome::Unknown };
-        operation(OperationKind::Write { number, replaces: None, outcome: ended }, begin, end)
+    fn put(number: u64, begin: Timestamp, end: Option<Timestamp>) -> Operation {
+        let outcome = if end.is_some() { WriteOutcome::Done } else { WriteOutcome::Unknown };
+        operation(OperationKind::Write { number, replaces: None, outcome }, begin, end)
     }
 
     fn swap(
         before: u64,
         number: u64,
-        ended: WriteOutcome,
-        begin: Moment,
-        end: Moment,
+        outcome: WriteOutcome,
+        begin: Timestamp,
+        end: Timestamp,
     ) -> Operation {
-        let end = (ended != WriteOutcome::Unknown).then_some(end);
-        operation(
-            OperationKind::Write { number, replaces: Some(before), outcome: ended },
-            begin,
-            end,
-        )
+        let end = (outcome != WriteOutcome::Unknown).then_some(end);
+        operation(OperationKind::Write { number, replaces: Some(before), outcome }, begin, end)
     }
 
     #[test]
@@ -220,11 +220,11 @@ mod tests {
         assert!(with(&[read(3, 60, 70), read(2, 80, 90)]).is_err(), "seen, then gone");
         assert!(with(&[read(2, 21, 25)]).is_err(), "before it was asked for");
         assert!(with(&[read(9, 60, 70)]).is_err(), "never written");
-        let refused =
+        let rejected =
             OperationKind::Write { number: 4, replaces: None, outcome: WriteOutcome::Rejected };
-        let refused = operation(refused, 60, 70);
-        assert_eq!(with(std::slice::from_ref(&refused)), Ok(2));
-        assert!(with(&[refused, read(4, 80, 90)]).is_err(), "refused, and yet there");
+        let rejected = operation(rejected, 60, 70);
+        assert_eq!(with(std::slice::from_ref(&rejected)), Ok(2));
+        assert!(with(&[rejected, read(4, 80, 90)]).is_err(), "refused, and yet there");
     }
 
     #[test]

@@ -27,10 +27,10 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
     });
     let body = body.to_string();
     match client.call_raw("PersistentInstanceRequest", body.as_bytes(), &[]) {
-        Ok(answer) => {
-            let answer = answer.json().expect("answers are JSON");
-            let message = answer["message"].as_str().unwrap_or_default();
-            outcome(answer["resultCode"] == 200, message)
+        Ok(response) => {
+            let response = response.json().expect("answers are JSON");
+            let message = response["message"].as_str().unwrap_or_default();
+            outcome(response["resultCode"] == 200, message)
         }
         Err(error) => Outcome::Unknown(error.to_string()),
     }
@@ -66,9 +66,9 @@ pub fn query(client: &Client, key: &str) -> Result<Option<u64>, ClientError> {
     let body = json!({"namespace": "public", "serviceName": key, "groupName": GROUP,
         "cluster": "", "healthyOnly": false, "udpPort": 0});
     let body = body.to_string();
-    let answer = client.call_raw("ServiceQueryRequest", body.as_bytes(), &[])?.json()?;
-    let hosts = answer["serviceInfo"]["hosts"].as_array();
-    let hosts = hosts.unwrap_or_else(|| panic!("{key}: {answer}"));
+    let response = client.call_raw("ServiceQueryRequest", body.as_bytes(), &[])?.json()?;
+    let hosts = response["serviceInfo"]["hosts"].as_array();
+    let hosts = hosts.unwrap_or_else(|| panic!("{key}: {response}"));
     let member = if key.starts_with(METADATA) { "laid" } else { "registered" };
     match &hosts[..] {
         [] => Ok(None),
@@ -76,6 +76,6 @@ pub fn query(client: &Client, key: &str) -> Result<Option<u64>, ClientError> {
             let number = host["metadata"][member].as_str().and_then(|text| text.parse().ok());
             Ok(Some(number.unwrap_or_else(|| panic!("{key} is half visible: {host}"))))
         }
-        _ => panic!("{key} is there more than once: {answer}"),
+        _ => panic!("{key} is there more than once: {response}"),
     }
 }

@@ -68,21 +68,22 @@ impl Drop for ReplayHint {
 #[test]
 fn nothing_acknowledged_is_lost_by_kill_9() {
     let kills = from_environment("NACRE_KILLS").unwrap_or(KILLS);
-    let drawn = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
-    let seed = from_environment("NACRE_SEED").unwrap_or_else(|| drawn() as u64);
+    let seed_from_clock =
+        || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
+    let seed = from_environment("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
     let _repeat = ReplayHint { seed, kills };
     let mut random = Random::new(seed);
     let mut left = kills;
     for directories in (1..=(kills / KILLS_PER_DIRECTORY).max(1)).rev() {
-        let these = left / directories;
-        left -= these;
-        let (began, mut trial) = (Instant::now(), Trial::new(Random::new(random.next_u64())));
-        for round in 0..these {
+        let count = left / directories;
+        left -= count;
+        let (started_at, mut trial) = (Instant::now(), Trial::new(Random::new(random.next_u64())));
+        for round in 0..count {
             trial.round(round);
         }
-        trial.finish(these);
-        let seconds = began.elapsed().as_secs_f64();
-        eprintln!("{these} kills in {seconds:.0} s, {left} to come");
+        trial.finish(count);
+        let seconds = started_at.elapsed().as_secs_f64();
+        eprintln!("{count} kills in {seconds:.0} s, {left} to come");
     }
 }
 
@@ -91,14 +92,13 @@ struct Trial {
     random: Random,
     server: Server,
     context: &'static Context,
-    /// The value of each lasting key at the end of the last round.
+    /// The value of each long-lived key at the end of the last round.
     bases: Vec<u64>,
     /// The new keys of all rounds and their final values.
     settled: Vec<(String, Option<u64>)>,
     stats: Stats,
 }
 
-/// Statistics of a run.
 #[derive(Default, Debug)]
 struct Stats {
     operations: usize,
@@ -146,7 +146,7 @@ impl Trial {
             self.stats.killed_stopping += 1;
         }
         self.server.kill();
-        let seen = round.end();
+        let observations = round.end();
         if self.random.below(4) == 0 {
             for _ in 0..=self.random.below(STARTS_MAX) {
                 self.server.respawn();
@@ -155,35 +155,35 @@ impl Trial {
                 self.stats.killed_starting += 1;
             }
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         self.server.start_again();
-        self.stats.start_ms_max = self.stats.start_ms_max.max(began.elapsed().as_millis());
+        self.stats.start_ms_max = self.stats.start_ms_max.max(started_at.elapsed().as_millis());
         let client = connect(self.context.address).expect("connect");
-        self.compare(number, &client, seen);
+        self.compare(number, &client, observations);
         self.spot_check(&client, SPOT_CHECKS);
     }
 
-    fn compare(&mut self, round: u64, client: &Client, seen: Observations) {
-        let mut operations = seen.operations;
+    fn compare(&mut self, round: u64, client: &Client, observations: Observations) {
+        let mut operations = observations.operations;
         for key in 0..KEYS {
             let (found, _) =
                 timed_read(self.context, client, key).expect("a server that serves answers");
             operations.push(found);
         }
         for key in 0..KEYS {
-            let of_key = operations.iter().filter(|operation| operation.key == key);
-            let of_key: Vec<_> = of_key.cloned().collect();
-            let last = history::check(self.bases[key], &of_key);
+            let key_operations = operations.iter().filter(|operation| operation.key == key);
+            let key_operations: Vec<_> = key_operations.cloned().collect();
+            let last = history::check(self.bases[key], &key_operations);
             let name = key_name(key);
             self.bases[key] =
                 last.unwrap_or_else(|reason| panic!("round {round}, {name}: {reason}"));
-            self.stats.record(&of_key);
+            self.stats.record(&key_operations);
         }
-        for fresh in seen.new_keys {
-            let found = read_number(client, &fresh.key);
-            assert!(fresh.allows(found), "round {round}: {fresh:?} is found as {found:?}");
-            self.stats.record_new_key(&fresh, found);
-            self.settled.push((fresh.key, found));
+        for new_key in observations.new_keys {
+            let found = read_number(client, &new_key.key);
+            assert!(new_key.allows(found), "round {round}: {new_key:?} is found as {found:?}");
+            self.stats.record_new_key(&new_key, found);
+            self.settled.push((new_key.key, found));
         }
         if self.settled.len() > SETTLED_MAX {
             let mut keep = false;
@@ -248,9 +248,9 @@ impl Stats {
         }
     }
 
-    fn record_new_key(&mut self, fresh: &NewKey, found: Option<u64>) {
-        self.operations += 1 + usize::from(fresh.removed.is_some());
-        if fresh.published == Outcome::Done {
+    fn record_new_key(&mut self, new_key: &NewKey, found: Option<u64>) {
+        self.operations += 1 + usize::from(new_key.removed.is_some());
+        if new_key.published == Outcome::Done {
             self.acknowledged += 1;
         } else {
             self.unknown += 1;

@@ -21,28 +21,28 @@ use std::sync::Arc;
 
 /// A group of one member.
 struct Node {
-    durable: Rc<ReplicaHandle>,
+    replica: Rc<ReplicaHandle>,
     group: Group<Replica>,
 }
 
 /// What readers see of each kind, and the revision.
 type Dump = (Vec<(&'static str, String)>, u64);
 
-fn folder(path: &Path) -> Arc<Directory> {
+fn directory(path: &Path) -> Arc<Directory> {
     fs::create_dir_all(path).unwrap();
     Arc::new(Directory::new(path).unwrap())
 }
 
 impl Node {
     async fn open(path: &Path) -> Self {
-        let durable =
+        let replica =
             ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
-        let disk = Disk::start(folder(path)).unwrap();
+        let disk = Disk::start(directory(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-        let group = Group::open(disk, settings, durable.state_machine()).await.unwrap();
+        let group = Group::open(disk, settings, replica.state_machine()).await.unwrap();
         group.set_max_version(version::SUPPORTED);
-        durable.set_group(group.clone());
-        Self { durable, group }
+        replica.set_group(group.clone());
+        Self { replica, group }
     }
 
     fn dump(&self) -> Dump {
@@ -50,11 +50,11 @@ impl Node {
     }
 
     async fn put_examples(&self, kind: &Descriptor) -> Vec<CommandReply> {
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         for command in (kind.examples)() {
-            answers.push(self.durable.put(command).await.unwrap());
+            replies.push(self.replica.put(command).await.unwrap());
         }
-        answers
+        replies
     }
 
     async fn backup(&self) -> (RestoreMeta, Vec<Bytes>) {
@@ -68,11 +68,11 @@ impl Node {
     }
 
     /// Installs a snapshot from the leader of a later term.
-    async fn install(&self, seed: &RestoreMeta, chunks: &[Bytes]) {
+    async fn install(&self, restore_meta: &RestoreMeta, chunks: &[Bytes]) {
         let (leader, term) = (7, 9);
         let last_log_id = Some(log_id(term, 1_000));
         let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
-        let (vote, totals) = (Vote::new_committed(term, leader), Some(seed.totals.clone()));
+        let (vote, totals) = (Vote::new_committed(term, leader), Some(restore_meta.totals.clone()));
         let mut requests = vec![Request::SnapshotBegin { vote, meta, totals }];
         requests.extend(chunks.iter().cloned().map(Request::SnapshotChunk));
         requests.push(Request::SnapshotEnd);
@@ -88,13 +88,13 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let name = kind.name;
     let node = Node::open(&root.join("original")).await;
     let empty = node.dump();
-    let answers = node.put_examples(kind).await;
+    let replies = node.put_examples(kind).await;
     let is_applied =
         |it: &CommandReply| matches!(it, CommandReply::Done { .. } | CommandReply::Lock(_));
-    assert!(answers.iter().all(is_applied), "{name}: {answers:?}");
+    assert!(replies.iter().all(is_applied), "{name}: {replies:?}");
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
-    let (seed, chunks) = node.backup().await;
+    let (meta, chunks) = node.backup().await;
     // Recovered nodes must also apply further commands as a node that has never stopped.
     let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
     node.group.stop().await;
@@ -104,7 +104,8 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     node.group.stop().await;
 
     let restored = root.join("restored");
-    from_backup::create(folder(&restored), seed.clone(), chunks.iter().cloned().map(Ok)).unwrap();
+    from_backup::create(directory(&restored), meta.clone(), chunks.iter().cloned().map(Ok))
+        .unwrap();
     let node = Node::open(&restored).await;
     assert_eq!(node.dump(), expected, "{name} after a restore");
     let again = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
@@ -116,7 +117,7 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     for other in ALL {
         node.put_examples(other).await;
     }
-    node.install(&seed, &chunks).await;
+    node.install(&meta, &chunks).await;
     assert_eq!(node.dump(), expected, "{name} after a snapshot");
     node.group.stop().await;
 }
@@ -130,19 +131,19 @@ async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
     let mut rejected = Vec::new();
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
         let is_newer = Command::decode(&command).unwrap().required_version() > oldest;
-        let error = node.durable.put(command.clone()).await.err().map(|error| error.to_string());
+        let error = node.replica.put(command.clone()).await.err().map(|error| error.to_string());
         let expected = is_newer.then(|| CommitError::ClusterVersion.message());
         assert_eq!(error.as_deref(), expected, "{name} at version {oldest}");
         rejected.extend(is_newer.then_some(command));
     }
-    assert!(node.durable.cluster_version() <= oldest, "{name}");
+    assert!(node.replica.cluster_version() <= oldest, "{name}");
     let older = ALL.iter().filter(|kind| kind.min_version <= oldest);
     let tables: Vec<u8> = older.flat_map(|kind| kind.tables).map(|table| *table as u8).collect();
-    let (seed, _) = node.backup().await;
-    assert!(seed.totals.0.keys().all(|table| tables.contains(table)), "{name}");
+    let (meta, _) = node.backup().await;
+    assert!(meta.totals.0.keys().all(|table| tables.contains(table)), "{name}");
     node.group.set_max_version(version::SUPPORTED);
     for command in rejected {
-        node.durable.put(command).await.unwrap();
+        node.replica.put(command).await.unwrap();
     }
     node.group.stop().await;
 }

@@ -42,7 +42,7 @@ impl Mount {
     /// image takes.
     pub fn thin(bytes: u64) -> Option<Self> {
         Self::new(|data| {
-            let below = below(data);
+            let below = backing_dir(data);
             fs::create_dir(&below).expect("make a mount point");
             let size = format!("size={},mode=700", bytes + (1 << 20));
             mount(&["-t", "tmpfs", "-o", &size, "nacre-test"], &below)?;
@@ -62,11 +62,11 @@ impl Mount {
         let mount = Self { home: Directory::new("mounted") };
         fs::create_dir(mount.data()).expect("make a mount point");
         let user = fs::metadata("/proc/self").expect("Linux").uid();
-        let made = match user {
+        let result = match user {
             0 => make(&mount.data()),
             _ => Err("no permission to mount file systems (requires root)".to_owned()),
         };
-        made.inspect_err(|reason| skipped(reason)).ok().map(|()| mount)
+        result.inspect_err(|reason| skipped(reason)).ok().map(|()| mount)
     }
 
     /// The directory to start a server in.
@@ -115,13 +115,14 @@ impl Mount {
                 run(punch.arg(image(&self.data()))).expect("punch a hole");
             }
         }
-        let mut filler = fs::File::create(below(&self.data()).join("filler")).expect("a filler");
+        let mut filler =
+            fs::File::create(backing_dir(&self.data()).join("filler")).expect("a filler");
         while filler.write_all(&[1; BLOCK_BYTES as usize]).is_ok() {}
     }
 
     /// Makes all blocks writable again.
     pub fn restore_blocks(&self) {
-        fs::remove_file(below(&self.data()).join("filler")).expect("remove the filler");
+        fs::remove_file(backing_dir(&self.data()).join("filler")).expect("remove the filler");
     }
 
     /// A copy of what is on the disk now, without the kernel's page cache.
@@ -152,8 +153,8 @@ impl Drop for Mount {
         if run(Command::new("umount").arg(&data)).is_err() {
             let _ = run(Command::new("umount").arg("--lazy").arg(&data));
         }
-        if below(&data).exists() {
-            let _ = run(Command::new("umount").arg("--lazy").arg(below(&data)));
+        if backing_dir(&data).exists() {
+            let _ = run(Command::new("umount").arg("--lazy").arg(backing_dir(&data)));
         }
     }
 }
@@ -163,13 +164,13 @@ fn image(data: &Path) -> PathBuf {
 }
 
 /// The mount point of the tmpfs with the image of a [`Mount::thin`].
-fn below(data: &Path) -> PathBuf {
+fn backing_dir(data: &Path) -> PathBuf {
     data.with_file_name("below")
 }
 
 fn format(image: &Path) -> Result<(), String> {
-    let made = run(Command::new("mkfs.ext4").args(["-q", "-b", "4096"]).arg(image));
-    made.map(drop)
+    let result = run(Command::new("mkfs.ext4").args(["-q", "-b", "4096"]).arg(image));
+    result.map(drop)
 }
 
 fn mount_image(data: &Path) -> Result<(), String> {
@@ -183,10 +184,10 @@ fn mount(arguments: &[&str], at: &Path) -> Result<(), String> {
 }
 
 fn run(command: &mut Command) -> Result<String, String> {
-    let named = format!("{command:?}");
-    let output = command.output().map_err(|error| format!("{named}: {error}"))?;
+    let description = format!("{command:?}");
+    let output = command.output().map_err(|error| format!("{description}: {error}"))?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(format!("{named}: {}", String::from_utf8_lossy(&output.stderr))),
+        false => Err(format!("{description}: {}", String::from_utf8_lossy(&output.stderr))),
     }
 }

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// A data directory with the store of this version.
-fn unpacked(version: &str) -> Directory {
+fn unpack_store(version: &str) -> Directory {
     let home = Directory::new("released");
     let store = home.path().join("data/raft");
     fs::create_dir_all(&store).expect("make a data directory");
@@ -24,7 +24,7 @@ fn unpacked(version: &str) -> Directory {
     home
 }
 
-fn tool(home: &Directory, arguments: &[&str]) -> String {
+fn run_tool(home: &Directory, arguments: &[&str]) -> String {
     let mut command = Command::new(binary());
     let output = command.args(arguments).arg("--data").arg(home.path().join("data")).output();
     let output = output.expect("run the tool");
@@ -35,20 +35,20 @@ fn tool(home: &Directory, arguments: &[&str]) -> String {
 
 /// Asserts that the response for a path contains all of these strings.
 fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {
-    let answer = get_text(server.http_port(), path).expect("an answer");
+    let response = get_text(server.http_port(), path).expect("an answer");
     for text in expected {
-        assert!(answer.contains(text), "{path}: no {text} in {answer}");
+        assert!(response.contains(text), "{path}: no {text} in {response}");
     }
 }
 
 fn assert_all_data(server: &Server) {
-    for (of, content) in [
+    for (query, content) in [
         ("dataId=plain", "second"),
         ("dataId=there&tenant=apart", "apart"),
         ("dataId=late", "behind the checkpoint"),
         ("dataId=long", &"l".repeat(30_000)),
     ] {
-        let path = format!("/nacos/v1/cs/configs?group=g&{of}");
+        let path = format!("/nacos/v1/cs/configs?group=g&{query}");
         assert_eq!(send_ok(server, "GET", &path).text(), content, "{path}");
     }
     assert_eq!(send(server, "GET", "/nacos/v1/cs/configs?group=g&dataId=gone").status, 404);
@@ -57,8 +57,8 @@ fn assert_all_data(server: &Server) {
         "/nacos/v1/cs/configs?group=g&dataId=plain&beta=true",
         &["beta", "10.9.9.9"],
     );
-    let of_plain = "/nacos/v1/cs/history?search=accurate&dataId=plain&group=g&pageNo=1&pageSize=9";
-    assert_response_contains(server, of_plain, &["\"totalCount\":3"]);
+    let history = "/nacos/v1/cs/history?search=accurate&dataId=plain&group=g&pageNo=1&pageSize=9";
+    assert_response_contains(server, history, &["\"totalCount\":3"]);
     assert_response_contains(server, "/nacos/v1/console/namespaces", &["apart", "of its own"]);
     let kept = "/nacos/v1/ns/instance/list?serviceName=kept";
     assert_response_contains(server, kept, &["10.0.0.1", "10.0.0.2", "\"a\":\"b\""]);
@@ -71,14 +71,14 @@ fn assert_all_data(server: &Server) {
 
 #[test]
 fn store_of_0_1_0_is_loaded() {
-    let home = unpacked("0.1.0");
-    assert!(tool(&home, &["verify"]).contains("15 entries with 13 commands"));
+    let home = unpack_store("0.1.0");
+    assert!(run_tool(&home, &["verify"]).contains("15 entries with 13 commands"));
     let settings = ["-D", "nacre.store.reserve-bytes=0"];
     let mut server = Server::start_in(home.clone(), &settings, &[]);
     assert_all_data(&server);
-    assert!(tool(&home, &["user", "list"]).contains("reader"));
+    assert!(run_tool(&home, &["user", "list"]).contains("reader"));
     assert!(server.terminate().success());
-    tool(&home, &["verify"]);
+    run_tool(&home, &["verify"]);
     server.start_again();
     assert_all_data(&server);
 }
@@ -86,18 +86,20 @@ fn store_of_0_1_0_is_loaded() {
 /// The store of 0.1.0 after its cluster version was raised and a state check was committed.
 #[test]
 fn a_store_of_cluster_version_2_is_loaded() {
-    let home = unpacked("cluster-version-2");
-    tool(&home, &["verify"]);
+    let home = unpack_store("cluster-version-2");
+    run_tool(&home, &["verify"]);
     let server = Server::start_in(home.clone(), &["-D", "nacre.store.reserve-bytes=0"], &[]);
     assert_all_data(&server);
-    assert!(tool(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2"));
+    assert!(
+        run_tool(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2")
+    );
 }
 
 /// One comment is in the checkpoint, and one only in the log.
 #[test]
 fn a_store_with_comments_is_loaded() {
-    let home = unpacked("cluster-version-3");
-    tool(&home, &["verify"]);
+    let home = unpack_store("cluster-version-3");
+    run_tool(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g&pageNo=1&pageSize=9";
     let comments = [r#""comment":"in the checkpoint""#, r#""comment":"in the log""#];
@@ -108,8 +110,8 @@ fn a_store_with_comments_is_loaded() {
 /// One batch is in the checkpoint, and one only in the log.
 #[test]
 fn a_store_with_baselines_is_loaded() {
-    let home = unpacked("cluster-version-4");
-    tool(&home, &["verify"]);
+    let home = unpack_store("cluster-version-4");
+    run_tool(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let sources = [r#""source":"checkpoint""#, r#""source":"log""#];
     assert_response_contains(
@@ -127,16 +129,16 @@ fn saved_instances_are_listed_after_a_restart() {
     let home = Directory::new("released-instances");
     let data = home.path().join("data");
     fs::create_dir_all(&data).expect("make a data directory");
-    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/0.1.0/instances");
-    fs::copy(kept, data.join("instances")).expect("copy the file");
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/0.1.0/instances");
+    fs::copy(fixture, data.join("instances")).expect("copy the file");
     let server = Server::start_in(home, &[], &[]);
-    let of = |name: &str| format!("/nacos/v1/ns/instance/list?serviceName={name}");
+    let list_path = |name: &str| format!("/nacos/v1/ns/instance/list?serviceName={name}");
     assert_response_contains(
         &server,
-        &of("kept"),
+        &list_path("kept"),
         &["10.0.0.1", "\"port\":80", "\"a\":\"b\"", "\"weight\":2.5"],
     );
-    assert_response_contains(&server, &of("g@@kept"), &["10.0.0.2", "\"port\":81", "far"]);
+    assert_response_contains(&server, &list_path("g@@kept"), &["10.0.0.2", "\"port\":81", "far"]);
 }
 
 /// A snapshot with the instances above, followed by two registrations and a deregistration.

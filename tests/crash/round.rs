@@ -4,7 +4,7 @@
 //! ones.
 
 use crate::crash::configs::{HEAVY, Outcome, connect, publish, query, remove};
-use crate::crash::history::{Moment, Operation, OperationKind, WriteOutcome};
+use crate::crash::history::{Operation, OperationKind, Timestamp, WriteOutcome};
 use crate::crash::instances::{self, INSTANCE, METADATA};
 use nacre_client::Client;
 use nacre_testkit::random::Random;
@@ -67,7 +67,6 @@ impl NewKey {
     }
 }
 
-/// State that all clients share.
 pub struct Context {
     pub address: SocketAddr,
     pub started: Instant,
@@ -78,12 +77,12 @@ pub struct Context {
 
 impl Context {
     pub fn new(address: SocketAddr) -> Self {
-        let over = AtomicBool::new(false);
-        Self { address, started: Instant::now(), numbers: AtomicU64::new(0), stopped: over }
+        let is_stopped = AtomicBool::new(false);
+        Self { address, started: Instant::now(), numbers: AtomicU64::new(0), stopped: is_stopped }
     }
 
-    pub fn now(&self) -> Moment {
-        self.started.elapsed().as_nanos() as Moment
+    pub fn now(&self) -> Timestamp {
+        self.started.elapsed().as_nanos() as Timestamp
     }
 
     pub fn next_number(&self) -> u64 {
@@ -113,7 +112,7 @@ impl Round {
             let random = Random::new(random.next_u64());
             let prefix = format!("{HEAVY}-{number}-{writer}");
             let client = connect(context.address).expect("a server that serves is connected to");
-            let writer = Writer { context, client, random, own: writer, prefix };
+            let writer = Writer { context, client, random, index: writer, prefix };
             threads.push(thread::spawn(move || writer.run()));
         }
         for _ in 0..READERS {
@@ -138,7 +137,7 @@ impl Round {
     }
 }
 
-/// Reads a key and records when.
+/// Reads a key and records the times of request and response.
 pub fn timed_read(context: &Context, client: &Client, key: usize) -> Option<(Operation, String)> {
     let name = key_name(key);
     let begin = context.now();
@@ -171,26 +170,26 @@ struct Writer {
     context: &'static Context,
     client: Client,
     random: Random,
-    own: usize,
+    index: usize,
     prefix: String,
 }
 
 impl Writer {
     fn run(mut self) -> Observations {
-        let mut seen = Observations::default();
+        let mut observations = Observations::default();
         while !self.context.stopped.load(Ordering::Acquire) {
-            let goes_on = match self.random.below(12) {
-                0..=3 => self.write(&mut seen, self.own, None),
-                8..=9 => self.write(&mut seen, CONFIGS + self.own, None),
-                10..=11 => self.write(&mut seen, CONFIGS + WRITERS + self.own, None),
-                4..=5 => self.swap(&mut seen),
-                _ => self.create_key(&mut seen),
+            let is_responding = match self.random.below(12) {
+                0..=3 => self.write(&mut observations, self.index, None),
+                8..=9 => self.write(&mut observations, CONFIGS + self.index, None),
+                10..=11 => self.write(&mut observations, CONFIGS + WRITERS + self.index, None),
+                4..=5 => self.swap(&mut observations),
+                _ => self.create_key(&mut observations),
             };
-            if !goes_on {
+            if !is_responding {
                 break;
             }
         }
-        seen
+        observations
     }
 
     /// Returns whether the server still responds.
@@ -201,16 +200,16 @@ impl Writer {
             Some((_, md5)) => publish(&self.client, &key_name(key), number, Some(md5)),
             None => put(self.context, &self.client, &key_name(key), number),
         };
-        let answered = self.context.now();
-        let (ended, end) = match &outcome {
-            Outcome::Done => (WriteOutcome::Done, Some(answered)),
-            Outcome::Lost => (WriteOutcome::Lost, Some(answered)),
-            Outcome::Rejected(_) => (WriteOutcome::Rejected, Some(answered)),
+        let responded_at = self.context.now();
+        let (write_outcome, end) = match &outcome {
+            Outcome::Done => (WriteOutcome::Done, Some(responded_at)),
+            Outcome::Lost => (WriteOutcome::Lost, Some(responded_at)),
+            Outcome::Rejected(_) => (WriteOutcome::Rejected, Some(responded_at)),
             Outcome::Unknown(_) => (WriteOutcome::Unknown, None),
         };
         let replaces = condition.map(|(number, _)| number);
-        let what = OperationKind::Write { number, replaces, outcome: ended };
-        seen.operations.push(Operation { key, kind: what, begin, end });
+        let operation_kind = OperationKind::Write { number, replaces, outcome: write_outcome };
+        seen.operations.push(Operation { key, kind: operation_kind, begin, end });
         matches!(outcome, Outcome::Done | Outcome::Lost)
     }
 
@@ -228,14 +227,14 @@ impl Writer {
         let key = format!("{}-{}", self.prefix, seen.new_keys.len());
         let number = self.context.next_number();
         let published = publish(&self.client, &key, number, None);
-        let mut goes_on = published == Outcome::Done;
+        let mut is_responding = published == Outcome::Done;
         let mut removed = None;
-        if goes_on && self.random.below(2) == 0 {
+        if is_responding && self.random.below(2) == 0 {
             let outcome = remove(&self.client, &key);
-            goes_on = outcome == Outcome::Done;
+            is_responding = outcome == Outcome::Done;
             removed = Some(outcome);
         }
         seen.new_keys.push(NewKey { key, number, published, removed });
-        goes_on
+        is_responding
     }
 }

@@ -23,12 +23,10 @@ impl Default for PublishedConfigs {
 }
 
 impl PublishedConfigs {
-    /// No configs yet; each one will have `content_bytes` bytes.
     pub fn with_size(content_bytes: usize) -> Self {
         Self { content_bytes, acknowledged: Vec::new(), unknown: Vec::new() }
     }
 
-    /// Publishes one more config.
     pub fn publish_next(&mut self, client: &Client) -> Outcome {
         let number = (self.acknowledged.len() + self.unknown.len()) as u64;
         let outcome = publish_sized(client, &key(number), number, self.content_bytes);

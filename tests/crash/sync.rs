@@ -16,8 +16,8 @@ fn a_failed_fsync_latches_until_a_restart() {
     let home = Directory::new("sync");
     let Some(library) = shim::build(home.path(), "sync_fault.c") else { return };
     let fault = home.path().join("fault");
-    let named = shim::text(&fault);
-    let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_SYNC_FAULT", &named)];
+    let fault_path = shim::text(&fault);
+    let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_SYNC_FAULT", &fault_path)];
     let mut server = Server::start_in(home, &[], &environment);
     let client = connect(server.grpc_address()).expect("connect");
     let mut published = PublishedConfigs::default();

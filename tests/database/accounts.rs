@@ -8,9 +8,11 @@ use nacre_testkit::server::Server;
 pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &[]);
     let names = || {
-        let answer = call(&node, "GET", "/nacos/v1/console/namespaces", "").json();
-        let all = answer["data"].as_array().expect("namespaces").clone();
-        let name = |of: &serde_json::Value| of["namespaceShowName"].as_str().unwrap().to_owned();
+        let response = call(&node, "GET", "/nacos/v1/console/namespaces", "").json();
+        let all = response["data"].as_array().expect("namespaces").clone();
+        let name = |namespace: &serde_json::Value| {
+            namespace["namespaceShowName"].as_str().unwrap().to_owned()
+        };
         all.iter().map(name).collect::<Vec<_>>()
     };
     let form = "customNamespaceId=dev&namespaceName=ours&namespaceDesc=d";
@@ -24,8 +26,8 @@ pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
     until("their namespace is seen", || names().contains(&"theirs".to_owned()));
     engine.sql("UPDATE tenant_info SET tenant_name = 'renamed' WHERE tenant_id = 'java'");
     until("its new name is seen", || names().contains(&"renamed".to_owned()));
-    let gone = call(&node, "DELETE", "/nacos/v1/console/namespaces?namespaceId=java", "");
-    assert_eq!(gone.text(), "true");
+    let deleted = call(&node, "DELETE", "/nacos/v1/console/namespaces?namespaceId=java", "");
+    assert_eq!(deleted.text(), "true");
     assert_eq!(engine.sql("SELECT tenant_id FROM tenant_info"), ["dev"]);
     let form = "tenant=dev&quota=7&maxSize=100";
     let set = call(&node, "POST", "/nacos/v1/cs/capacity", form);
@@ -40,14 +42,14 @@ pub fn login(node: &Server, name: &str, password: &str) -> Response {
 
 pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &["nacos.core.auth.enabled=true"]);
-    let made = call(&node, "POST", "/nacos/v3/auth/user/admin", "password=first-secret");
-    assert_eq!(made.status, 200, "{}", made.text());
+    let created = call(&node, "POST", "/nacos/v3/auth/user/admin", "password=first-secret");
+    assert_eq!(created.status, 200, "{}", created.text());
     assert_eq!(engine.sql("SELECT username, role FROM roles"), ["nacos\tROLE_ADMIN"]);
     let admin = login(&node, "nacos", "first-secret").json();
     let token = admin["accessToken"].as_str().expect("a token");
     let post = |target: &str, form: &str| {
-        let answer = call(&node, "POST", &format!("{target}?accessToken={token}"), form);
-        assert_eq!(answer.status, 200, "{target}: {}", answer.text());
+        let response = call(&node, "POST", &format!("{target}?accessToken={token}"), form);
+        assert_eq!(response.status, 200, "{target}: {}", response.text());
     };
     post("/nacos/v3/auth/user", "username=bob&password=bob-secret");
     post("/nacos/v3/auth/role", "role=reader&username=bob");
@@ -90,8 +92,8 @@ pub fn a_restore_revokes_no_user(engine: &mut Engine) {
     let first = |form| call(&node, "POST", "/nacos/v3/auth/user/admin", form);
     assert_eq!(first("password=first-secret").status, 200);
     let token = |name| {
-        let answer = login(&node, name, "first-secret").json();
-        answer["accessToken"].as_str().expect("a token").to_owned()
+        let response = login(&node, name, "first-secret").json();
+        response["accessToken"].as_str().expect("a token").to_owned()
     };
     let admin = token("nacos");
     let change = |method: &str, target: &str| {

@@ -6,8 +6,8 @@ use nacre_testkit::server::Server;
 
 fn write(node: &Server, operation: &str, form: &str) {
     let target = format!("/nacos/v3/admin/ai/prompt{operation}");
-    let answer = call(node, "POST", &target, &format!("promptKey=p&{form}"));
-    assert_eq!(answer.status, 200, "{operation} {form}: {}", answer.text());
+    let response = call(node, "POST", &target, &format!("promptKey=p&{form}"));
+    assert_eq!(response.status, 200, "{operation} {form}: {}", response.text());
 }
 
 pub fn ai_resources_are_written_on_nodes_that_lag(engine: &mut Engine) {
@@ -21,7 +21,7 @@ pub fn ai_resources_are_written_on_nodes_that_lag(engine: &mut Engine) {
         write(node, "", &format!("version={version}&template=text-{version}"));
         assert_latest(version);
     }
-    // Each of these would change nothing in the state that its node has written last.
+    // Each write would be a no-op in its node's stale view of the state.
     for (node, version) in nodes.iter().zip(["1", "2"]).cycle().take(4) {
         write(node, "/online", &format!("version={version}"));
         assert_latest(version);

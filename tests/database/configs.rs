@@ -101,8 +101,8 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
             "content-type: application/x-www-form-urlencoded\r\ncasMd5: {}\r\n",
             nacos::md5("v0")
         );
-        let answer = send_with(node, "POST", target, &lines, form.as_bytes());
-        assert_ne!((answer.status, answer.text()), (200, "true"), "{stale}");
+        let response = send_with(node, "POST", target, &lines, form.as_bytes());
+        assert_ne!((response.status, response.text()), (200, "true"), "{stale}");
     }
     assert_eq!(content(&one, "shared").as_deref(), Some("v4"));
     remove(&other, "shared");
@@ -137,8 +137,8 @@ pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     let form = "dataId=c&group=g&content=ours";
     let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
     let target = "/nacos/v1/cs/configs";
-    let answer = send_with(&node, "POST", target, lines, form.as_bytes());
-    assert_eq!((answer.status, answer.text()), (200, "true"));
+    let response = send_with(&node, "POST", target, lines, form.as_bytes());
+    assert_eq!((response.status, response.text()), (200, "true"));
     assert_eq!(content(&node, "c").as_deref(), Some("ours"));
     let rows = engine.sql(
         "SELECT gray_name, content, gray_rule FROM config_info_gray WHERE tenant_id = 'public'",
@@ -226,9 +226,9 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
     // The 1.x API returns no further detail.
     let rejected = |name: &str, rest: &str| {
         let form = format!("dataId={name}&groupName=g&{rest}");
-        let answer = call(&node, "POST", "/nacos/v3/admin/cs/config", &form);
-        assert_eq!(answer.status, 500, "{}", answer.text());
-        assert!(answer.text().contains("The database rejected the write"), "{}", answer.text());
+        let response = call(&node, "POST", "/nacos/v3/admin/cs/config", &form);
+        assert_eq!(response.status, 500, "{}", response.text());
+        assert!(response.text().contains("The database rejected the write"), "{}", response.text());
     };
     rejected("c", "content=one&appName=forbidden");
     assert_eq!(content(&node, "c"), None);
@@ -262,8 +262,8 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
     let node = node(engine, &[]);
     assert_eq!(content(&node, "bare").as_deref(), Some("\u{1F41A} caf\u{e9}"));
     assert_eq!(content(&node, "long").map(|text| text.len()), Some(LONG));
-    let shown = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
-    assert_eq!(call(&node, "GET", shown, "").json()["type"], "text");
+    let details = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
+    assert_eq!(call(&node, "GET", details, "").json()["type"], "text");
     // Deleted and recreated between two polls, so the row has a new ID.
     for round in 0..20 {
         engine.sql("DELETE FROM config_info WHERE data_id = 'bare'");

@@ -15,29 +15,29 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
             (["sslmode=require", "sslmode=verify-ca", "sslmode=verify-full"], "sslrootcert=")
         }
     };
-    let refused = |engine: &Engine, parameters: &str| {
+    let assert_fails = |engine: &Engine, parameters: &str| {
         let log = failed_start_log(&engine.settings(), &[&engine.url(parameters)]);
         assert!(log.contains("the database is unavailable"), "{parameters}: {log}");
         log
     };
-    let works = |engine: &Engine, parameters: &str| {
+    let assert_works = |engine: &Engine, parameters: &str| {
         let node = node(engine, &[&engine.url(parameters)]);
         publish_ok(&node, "c", "one");
     };
     // If TLS is required, a server without TLS is rejected.
     for mode in modes {
-        let log = refused(engine, mode);
+        let log = assert_fails(engine, mode);
         assert!(log.contains("TLS") || log.contains("encrypted"), "{log}");
     }
-    works(engine, "");
+    assert_works(engine, "");
     let ca_file = format!("{file}{}", engine.enable_tls());
     if engine.kind() == Kind::MariaDb {
         engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("demand encryption");
     }
     // The default prefers TLS, like the Java drivers.
-    works(engine, "");
-    works(engine, modes[0]);
-    works(engine, &format!("{}&{ca_file}", modes[2]));
+    assert_works(engine, "");
+    assert_works(engine, modes[0]);
+    assert_works(engine, &format!("{}&{ca_file}", modes[2]));
     if engine.kind() == Kind::PostgreSql {
         let node = node(engine, &[&engine.url(modes[0])]);
         publish_ok(&node, "c", "two");
@@ -47,11 +47,11 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
         );
         assert_eq!(rows, Ok(vec!["t".to_owned()]));
     } else {
-        refused(engine, "useSSL=false");
+        assert_fails(engine, "useSSL=false");
     }
     // The CA is not in the system trust store.
-    refused(engine, modes[1]);
-    let missing = refused(engine, &format!("{}&{file}/none.pem", modes[1]));
+    assert_fails(engine, modes[1]);
+    let missing = assert_fails(engine, &format!("{}&{file}/none.pem", modes[1]));
     assert!(missing.contains("/none.pem"), "{missing}");
     // The certificate names another host.
     let elsewhere =

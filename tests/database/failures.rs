@@ -20,26 +20,26 @@ impl Drop for StopOnDrop<'_> {
 pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) {
     let node = &node(engine, &[]);
     publish_ok(node, "known", "one");
-    let (stops, mut kept, mut refused) = (&AtomicBool::new(false), HashMap::new(), 0);
+    let (is_stopped, mut acknowledged, mut rejected) = (&AtomicBool::new(false), HashMap::new(), 0);
     std::thread::scope(|scope| {
         let write = |writer: usize| {
-            let (mut last, mut refused) = (None, 0);
+            let (mut last, mut rejected) = (None, 0);
             for round in 0.. {
-                if stops.load(Ordering::Relaxed) {
+                if is_stopped.load(Ordering::Relaxed) {
                     break;
                 }
-                let answer = publish(node, &format!("w{writer}"), &round.to_string(), "");
-                match answer.text() {
+                let response = publish(node, &format!("w{writer}"), &round.to_string(), "");
+                match response.text() {
                     "true" => last = Some(round),
                     _ => {
-                        refused += 1;
+                        rejected += 1;
                         std::thread::sleep(POLL_INTERVAL);
                     }
                 }
             }
-            (format!("w{writer}"), last, refused)
+            (format!("w{writer}"), last, rejected)
         };
-        let stop = StopOnDrop(stops);
+        let stop = StopOnDrop(is_stopped);
         let writers: Vec<_> =
             (0..WRITERS).map(|writer| scope.spawn(move || write(writer))).collect();
         for _ in 0..3 {
@@ -55,24 +55,24 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
             });
             assert_eq!(content(node, "known").as_deref(), Some("one"), "reads go on");
             let instance = "serviceName=s&ip=10.0.0.1&port=80";
-            let answer = call(node, "POST", "/nacos/v1/ns/instance", instance);
-            assert_eq!(answer.text(), "ok", "ephemeral instances are no matter of the database");
+            let response = call(node, "POST", "/nacos/v1/ns/instance", instance);
+            assert_eq!(response.text(), "ok", "ephemeral instances are no matter of the database");
             engine.start_again();
             until("writes are taken again", || publish(node, "other", "x", "").text() == "true");
         }
         drop(stop);
         for writer in writers {
             let (name, last, count) = writer.join().expect("a writer");
-            kept.insert(name, last.expect("some were acknowledged"));
-            refused += count;
+            acknowledged.insert(name, last.expect("some were acknowledged"));
+            rejected += count;
         }
     });
-    assert!(refused > 0, "the writers saw the outages");
-    for (name, last) in kept {
+    assert!(rejected > 0, "the writers saw the outages");
+    for (name, last) in acknowledged {
         let rows = engine.sql(&format!("SELECT content FROM config_info WHERE data_id = '{name}'"));
-        let there: i32 = rows[0].parse().expect("a round");
+        let stored: i32 = rows[0].parse().expect("a round");
         // A write whose response was lost may have been applied.
-        assert!(there >= last, "{name}: {there} is there, {last} was acknowledged");
+        assert!(stored >= last, "{name}: {stored} is there, {last} was acknowledged");
         wait_for(node, &name, Some(&rows[0]));
     }
 }
@@ -98,8 +98,8 @@ fn the_writable_database_is_found() {
                VALUES ('c', 'g', 'public', 'one', 'f97c5d29941bfb1b2fdab0874906ab82')",
     );
     one.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
-    let refused = publish(&node, "c", "two", "");
-    assert!(refused.text().contains("read-only"), "{}", refused.text());
+    let rejected = publish(&node, "c", "two", "");
+    assert!(rejected.text().contains("read-only"), "{}", rejected.text());
     assert_eq!(content(&node, "c").as_deref(), Some("one"));
     other.try_sql("SET GLOBAL read_only = 0").expect("make it the master");
     until("writes go to the new master", || publish(&node, "c", "two", "").text() == "true");

@@ -23,7 +23,6 @@ fn history(tenant: &str, data_id: &str, content: &str, operation: char, gray: &s
     )
 }
 
-/// Publishes a new config.
 pub fn add(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; INSERT INTO config_info (data_id, group_id, tenant_id, app_name, content, md5, \
@@ -35,7 +34,6 @@ pub fn add(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     ));
 }
 
-/// Updates a config's content.
 pub fn update(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; UPDATE config_info SET content = '{content}', md5 = '{}', src_ip = '10.0.0.9', \

@@ -42,9 +42,9 @@ pub fn names_are_compared_exactly(engine: &mut Engine) {
     );
     let node = node(engine, &[]);
     let succeeds = |method: &str, target: &str| {
-        let answer = call(&node, method, &format!("/nacos/{target}"), "");
-        assert_eq!(answer.status, 200, "{target}: {}", answer.text());
-        answer.text().to_owned()
+        let response = call(&node, method, &format!("/nacos/{target}"), "");
+        assert_eq!(response.status, 200, "{target}: {}", response.text());
+        response.text().to_owned()
     };
     let config = "v1/cs/configs?tenant=dev&group=g&dataId=c";
     assert_eq!(publish(&node, "c", "mine", "&tenant=dev").text(), "true");

@@ -63,11 +63,11 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     assert_eq!(call(&first, "GET", page, "").json()["totalCount"], 2);
     // Data that the old schema cannot store is rejected, with the reason.
     let key = "dataId=old&groupName=g&content=sealed&encryptedDataKey=k";
-    let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", key);
-    assert!(refused.text().contains("cannot store keys"), "{}", refused.text());
+    let rejected = call(&first, "POST", "/nacos/v3/admin/cs/config", key);
+    assert!(rejected.text().contains("cannot store keys"), "{}", rejected.text());
     let comment = "dataId=old&groupName=g&content=commented&comment=why";
-    let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", comment);
-    assert!(refused.text().contains("cannot store comments"), "{}", refused.text());
+    let rejected = call(&first, "POST", "/nacos/v3/admin/cs/config", comment);
+    assert!(rejected.text().contains("cannot store comments"), "{}", rejected.text());
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
     let release = |node: &Server| {
         let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
@@ -76,7 +76,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     };
     assert_ne!(release(&first).text(), "true");
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
-    stop(&first, "dataId=stopped&beta=true");
+    stop_gray_release(&first, "dataId=stopped&beta=true");
     assert_eq!(content(&first, "stopped").as_deref(), Some("formal"));
     assert_eq!(engine.sql("SELECT data_id FROM config_info_beta"), ["beta"]);
     assert_eq!(engine.sql("SELECT nid FROM his_config_info WHERE data_id = 'stopped'"), [""; 0]);
@@ -93,7 +93,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     gray_releases_are_also_in_the_old_tables(engine, &second);
 }
 
-fn stop(node: &Server, query: &str) {
+fn stop_gray_release(node: &Server, query: &str) {
     let response = call(node, "DELETE", &format!("/nacos/v1/cs/configs?group=g&{query}"), "");
     assert_eq!(response.status, 200, "{}", response.text());
 }
@@ -107,19 +107,19 @@ fn gray_releases_are_also_in_the_old_tables(engine: &Engine, node: &Server) {
     let (betas, tags) =
         (|| rows("config_info_beta", "beta_ips"), || rows("config_info_tag", "tag_id"));
     let beta = |form: &str| assert_eq!(publish_with(node, "betaIps: ::1", form).text(), "true");
-    stop(node, "dataId=beta&beta=true");
+    stop_gray_release(node, "dataId=beta&beta=true");
     beta("dataId=old&content=again");
     assert_eq!(betas(), ["old\t\tagain\t::1", "old\tpublic\tagain\t::1"]);
     for (content, tag) in [("one", "a"), ("two", "a"), ("three", "b")] {
         assert_eq!(publish(node, "c", content, &format!("&tenant=dev&tag={tag}")).text(), "true");
     }
-    stop(node, "dataId=c&tenant=dev&tag=b");
+    stop_gray_release(node, "dataId=c&tenant=dev&tag=b");
     assert_eq!(tags(), ["c\tdev\ttwo\ta"]);
     // A row that only the old table has is deleted too.
     engine.sql("DELETE FROM config_info_gray WHERE gray_name = 'beta'");
-    stop(node, "dataId=old&beta=true");
+    stop_gray_release(node, "dataId=old&beta=true");
     assert_eq!(betas(), [""; 0]);
     engine.sql("DROP TABLE config_info_beta");
     beta("dataId=old&content=later");
-    stop(node, "dataId=old&beta=true");
+    stop_gray_release(node, "dataId=old&beta=true");
 }

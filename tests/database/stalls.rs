@@ -13,27 +13,27 @@ const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
     WHERE data_id = 'locked' AND group_id = 'g' AND tenant_id = 'public'";
 
 pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
-    let patient = node(engine, &[&engine.url(&engine.socket_timeout(600))]);
-    let impatient = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
-    publish_ok(&patient, "locked", "before");
+    let long_timeout = node(engine, &[&engine.url(&engine.socket_timeout(600))]);
+    let short_timeout = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    publish_ok(&long_timeout, "locked", "before");
     thread::scope(|scope| {
         let lock = engine.hold(LOCK_ROW);
-        let waiting = scope.spawn(|| publish_ok(&patient, "locked", "after"));
-        // Takes its whole timeout, so the other write is waiting by then.
-        let rejected = publish(&impatient, "locked", "never", "");
+        let waiting = scope.spawn(|| publish_ok(&long_timeout, "locked", "after"));
+        // Takes its whole timeout, so the other write is blocked by then.
+        let rejected = publish(&short_timeout, "locked", "never", "");
         assert_eq!(rejected.status, 503, "{}", rejected.text());
-        publish_ok(&patient, "other", "ours");
+        publish_ok(&long_timeout, "other", "ours");
         nacos::add(engine, "dev", "unrelated", "x");
         nacos::update(engine, "public", "other", "theirs");
-        wait_for(&patient, "other", Some("theirs"));
+        wait_for(&long_timeout, "other", Some("theirs"));
         assert!(!waiting.is_finished());
         drop(lock);
     });
-    wait_for(&impatient, "locked", Some("after"));
+    wait_for(&short_timeout, "locked", Some("after"));
     let written = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE data_id = 'locked'");
     assert_eq!(written, ["4"], "the rejected write was not applied later");
     let timeouts = "nacre_database_refused_total{reason=\"timeout\"}";
-    until("the timeout is counted", || metric(&impatient, timeouts) == Some(1.0));
+    until("the timeout is counted", || metric(&short_timeout, timeouts) == Some(1.0));
 }
 
 pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {

@@ -71,12 +71,10 @@ fn run_status(node: &Server) -> Output {
     command.output().expect("run nacre status")
 }
 
-/// The output of `nacre status`.
 pub fn status(node: &Server) -> String {
     String::from_utf8_lossy(&run_status(node).stdout).into_owned()
 }
 
-/// The exit code of `nacre status`.
 pub fn status_code(node: &Server) -> Option<i32> {
     run_status(node).status.code()
 }

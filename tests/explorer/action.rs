@@ -9,7 +9,6 @@ pub enum Stop {
     Kill,
 }
 
-/// A membership command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
     Add(usize),
@@ -91,7 +90,7 @@ pub enum Action {
     SleepMs(u64),
 
     // Hints for the checks.
-    /// The node is no member until it is wiped: it must never be ready or acknowledge a write.
+    /// The node is not a member until it is wiped: it must never be ready or acknowledge a write.
     Outsider(usize),
     /// The node may exit by itself until it is wiped.
     MayExit(usize),

@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_millis(300);
 /// What the checks know about a node.
 #[derive(Default)]
 struct Expectation {
-    /// Rises with each start. An observation that spans a restart proves nothing.
+    /// Incremented at each start. An observation that spans a restart is ignored.
     incarnation: u64,
     is_outsider: bool,
     /// Length of the content that the node must serve once it is ready.

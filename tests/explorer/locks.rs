@@ -3,7 +3,7 @@
 //! All times come from this process's monotonic clock, so the nodes' clocks do not matter.
 
 use crate::explorer::violation::{Invariant, Violation};
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::raw::RawError;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -47,7 +47,7 @@ pub struct LockHistory {
     pub granted: u64,
     pub last_error: String,
     pub violation: Option<Violation>,
-    is_over: bool,
+    is_stopped: bool,
 }
 
 impl LockHistory {
@@ -105,7 +105,7 @@ impl Contenders {
 
 impl Drop for Contenders {
     fn drop(&mut self) {
-        self.history().is_over = true;
+        self.history().is_stopped = true;
     }
 }
 
@@ -119,7 +119,7 @@ impl Contender {
         self.history.lock().expect("no client has panicked")
     }
 
-    /// Calls a random node. Returns when the request was sent, and the response.
+    /// Calls a random node. Returns the time at which the request was sent, and the response.
     fn call<R: Message + Default>(
         &mut self,
         method: &str,
@@ -129,10 +129,10 @@ impl Contender {
         let server = servers[self.random.below(servers.len() as u64) as usize];
         let call = || -> Result<_, RawError> {
             let path = format!("/nacre.lock.v1.LockService/{method}");
-            let mut stream = Messages::open(server, &path, &[], CALL_TIMEOUT)?;
+            let mut stream = GrpcStream::open(server, &path, &[], CALL_TIMEOUT)?;
             let sent_at = Instant::now();
             stream.send(request)?;
-            stream.end()?;
+            stream.half_close()?;
             Ok((sent_at, stream.next(CALL_TIMEOUT)?))
         };
         call().map_err(|error| self.history().last_error = format!("{method}: {error}")).ok()
@@ -148,7 +148,7 @@ impl Contender {
             wait_ms: WAIT_MS,
         };
         let (cluster, mut grant) = loop {
-            let cluster = Some(self.history()).filter(|history| !history.is_over)?.cluster;
+            let cluster = Some(self.history()).filter(|history| !history.is_stopped)?.cluster;
             if let Some((sent_at, response)) = self.call("AcquireLock", &acquire)
                 && let AcquireLockResponse { acquired: true, fencing_token: token, .. } = response
             {

@@ -13,7 +13,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, moved_port, port};
 
-/// Without the cleanup period that these set, a wrong cleanup would take over a minute to show.
+/// Shortens the metadata cleanup period; by default, a wrong cleanup would take over a minute to
+/// show.
 pub const SETTINGS: [&str; 2] = [
     "nacos.naming.clean.expired-metadata.expired-time=3000",
     "nacos.naming.clean.expired-metadata.interval=500",

@@ -86,7 +86,7 @@ impl Generator {
     }
 
     /// A random member, and the others in random order.
-    fn subject(&mut self) -> (usize, Vec<usize>) {
+    fn pick_member(&mut self) -> (usize, Vec<usize>) {
         let mut others = self.shuffled();
         (others.remove(0), others)
     }
@@ -285,7 +285,7 @@ impl Generator {
     }
 
     fn restart(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), self.sleep(2_000), self.start(node)];
         self.disturb(steps, &others);
     }
@@ -298,14 +298,14 @@ impl Generator {
     }
 
     fn wipe(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), Wipe(node), RequireCurrent(node), self.start(node)];
         self.disturb(steps, &others);
     }
 
     /// An operator's mistake, followed by the runbook for a damaged member.
     fn restore_member(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let stop = self.stop(node);
         self.push([Backup(others[0]), stop, Wipe(node), Restore(node)]);
         self.push([Outsider(node), MayExit(node)]);
@@ -314,7 +314,7 @@ impl Generator {
     }
 
     fn roll_back(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let (first, second) = (self.stop(node), self.stop(node));
         self.push([first, TakeSnapshot(node), self.start(node), AwaitReady(node)]);
         // The member forgets entries that it has acknowledged. Raft survives that only if all
@@ -329,7 +329,7 @@ impl Generator {
 
     /// The original stays reachable; otherwise the clone would be a member that has moved.
     fn clone_member(&mut self) {
-        let (node, mut list) = self.subject();
+        let (node, mut list) = self.pick_member();
         let (clone, stop) = (self.provision(), self.stop(node));
         self.push([stop, TakeSnapshot(node), self.start(node), Converge(self.members.clone())]);
         list.push(clone);
@@ -347,7 +347,7 @@ impl Generator {
     }
 
     fn move_one(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), ChangeAddress(node), self.start(node)];
         self.disturb(steps, &others);
     }
@@ -367,7 +367,7 @@ impl Generator {
             self.push([RequireCurrent(new)]);
             self.change(Change::Add(new), Some(self.start(new)), &old);
         } else {
-            let (old, others) = self.subject();
+            let (old, others) = self.pick_member();
             self.push([MayExit(old)]);
             self.change(Change::Remove(old), None, &others);
             self.push([AwaitExit(old)]);
@@ -376,7 +376,7 @@ impl Generator {
     }
 
     fn replace(&mut self) {
-        let ((old, others), new) = (self.subject(), self.provision());
+        let ((old, others), new) = (self.pick_member(), self.provision());
         self.members.push(new);
         let is_dead = self.one_in(3);
         self.push([MayExit(old), RequireCurrent(new)]);
@@ -394,7 +394,7 @@ impl Generator {
     }
 
     fn recover(&mut self) {
-        let (survivor, lost) = self.subject();
+        let (survivor, lost) = self.pick_member();
         let returns = self.one_in(3).then_some(lost[0]);
         self.push(lost.iter().map(|&node| Action::Stop(node, Stop::Kill)));
         self.push(returns.map(TakeSnapshot));
@@ -420,7 +420,7 @@ impl Generator {
     }
 
     fn restore_cluster(&mut self) {
-        let (source, target) = (self.subject().0, self.subject().0);
+        let (source, target) = (self.pick_member().0, self.pick_member().0);
         self.push([Backup(source)]);
         self.stop_all();
         self.push(self.members.clone().into_iter().map(Wipe));
@@ -436,19 +436,19 @@ impl Generator {
     }
 
     fn redirect_and_transfer(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         self.push([Redirect(node), TransferLeader(others[0])]);
     }
 
     fn slow_network(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let stop = self.stop(node);
         self.push([Inject(Fault::SlowNetwork), stop, PublishLarge(others[0]), self.start(node)]);
         self.push([AwaitWrites(self.members.clone()), Heal]);
     }
 
     fn faulty_member(&mut self) {
-        let (node, others) = self.subject();
+        let (node, others) = self.pick_member();
         let (fault, signal) = match self.below(6) {
             0 | 1 => (Fault::Disk(node, DiskFault::Hung), AwaitUnready(node)),
             2 => (Fault::Disk(node, DiskFault::SyncError), AwaitAlert(node)),

@@ -39,7 +39,7 @@ pub struct Registry {
     registered_at: [Option<Instant>; PROVIDERS],
     pub lists: u64,
     pub violation: Option<Violation>,
-    is_over: bool,
+    is_stopped: bool,
 }
 
 impl Registry {
@@ -85,7 +85,7 @@ impl Clients {
 
 impl Drop for Clients {
     fn drop(&mut self) {
-        self.0.lock().is_over = true;
+        self.0.lock().is_stopped = true;
     }
 }
 
@@ -101,7 +101,7 @@ impl SharedRegistry {
         let (mut position, mut target) = (index, Value::Null);
         // After a redirect, the old connection stays open until the new one is established.
         let mut _previous = None;
-        while !self.lock().is_over {
+        while !self.lock().is_stopped {
             let servers = self.lock().servers.clone();
             let is_target = |server: &Endpoint| target == advertised(server.ip()).to_string();
             position = servers.iter().position(is_target).unwrap_or(position) % servers.len();
@@ -123,14 +123,14 @@ impl SharedRegistry {
 
     fn provide(&self, index: usize) {
         let name = ServiceName::public(service(index));
-        let own = instance("127.0.0.1", 8_000 + index as u16, &[]);
+        let provider_instance = instance("127.0.0.1", 8_000 + index as u16, &[]);
         let mut redo_delay = Duration::ZERO;
         self.reconnect(index, |client, _| {
             let redo_at = Instant::now() + std::mem::replace(&mut redo_delay, REDO_DELAY);
             let mut is_registered = false;
-            while !self.lock().is_over && !client.is_closed() {
+            while !self.lock().is_stopped && !client.is_closed() {
                 if !is_registered && Instant::now() >= redo_at {
-                    client.register(&name, &own).ok()?;
+                    client.register(&name, &provider_instance).ok()?;
                     is_registered = true;
                 }
                 let mut registry = self.lock();
@@ -165,7 +165,7 @@ impl SharedRegistry {
             for name in (0..PROVIDERS).map(service) {
                 check(&name, client.subscribe(&ServiceName::public(&name), "").ok()?.hosts.len());
             }
-            while !self.lock().is_over && !client.is_closed() {
+            while !self.lock().is_stopped && !client.is_closed() {
                 let Ok(push) = client.next_push(INTERVAL) else { continue };
                 if is_redirect(&push) {
                     return Some(push);

@@ -97,18 +97,20 @@ impl Run {
         let mut grants = 0;
         for action in actions {
             grants = self.contenders.history().granted;
-            self.note(&format!("{action:?}"));
+            self.record_journal(&format!("{action:?}"));
             if let Action::Begin(name) = action {
                 operations.push(*name);
             }
-            self.apply(action).and_then(|()| self.poll()).inspect_err(|_| self.note("failed"))?;
+            self.apply(action)
+                .and_then(|()| self.poll())
+                .inspect_err(|_| self.record_journal("failed"))?;
         }
         let grants = self.await_grant(grants)?;
         let (writes, lists) = (self.writers.history().acknowledged, self.clients.registry().lists);
         Ok(format!("{}; {writes} writes, {lists} lists, {grants} grants", operations.join(", ")))
     }
 
-    fn note(&mut self, text: &str) {
+    fn record_journal(&mut self, text: &str) {
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set");
         let (seconds, ms) = (now.as_secs(), now.subsec_millis());
         let (h, m, s) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
@@ -120,11 +122,11 @@ impl Run {
             Action::Begin(_) => {}
             Action::Provision => drop(self.bed.add_node()),
             Action::Start(node, ref list) => {
-                self.bed.set_list(node, list);
+                self.bed.set_member_list(node, list);
                 self.start(node);
             }
-            Action::Stop(node, how) => {
-                self.stop(&[node], how)?;
+            Action::Stop(node, mode) => {
+                self.stop(&[node], mode)?;
                 self.stopped_by_fault.remove(&node);
             }
             Action::Wipe(node) => self.wipe(node),
@@ -153,7 +155,7 @@ impl Run {
             Action::Inject(fault) => self.inject(fault)?,
             Action::Heal => self.heal()?,
             Action::Observe(ref faults) => self.observe(faults)?,
-            Action::Interrupt(victim, how) => self.interrupt(victim, how)?,
+            Action::Interrupt(victim, mode) => self.interrupt(victim, mode)?,
             Action::ShiftClock(node, seconds) => {
                 self.was_clock_ahead |= seconds > 0;
                 self.bed[node].clock.shift(seconds);
@@ -185,7 +187,8 @@ impl Run {
 
     fn start(&mut self, node: usize) {
         // A node that crashed before it saved the instances can get them only from its peers.
-        let is_peer_down = self.members.iter().any(|&of| of != node && !self.bed[of].is_started());
+        let is_peer_down =
+            self.members.iter().any(|&peer| peer != node && !self.bed[peer].is_started());
         let may_start_alone = is_peer_down || !self.faults.is_empty();
         if may_start_alone && self.bed[node].data.exists() && !self.has_saved_instances(node) {
             self.clients.registry().is_checked = false;
@@ -196,25 +199,25 @@ impl Run {
     }
 
     /// Stops those of `nodes` that are running, all at the same time.
-    fn stop(&mut self, nodes: &[usize], how: Stop) -> Outcome {
+    fn stop(&mut self, nodes: &[usize], mode: Stop) -> Outcome {
         self.poll()?;
         let mut running = nodes.to_vec();
         running.retain(|&node| self.bed[node].is_started());
         for &node in &running {
-            self.bed[node].signal(if how == Stop::Kill { Signal::KILL } else { Signal::TERM });
+            self.bed[node].signal(if mode == Stop::Kill { Signal::KILL } else { Signal::TERM });
             self.bed[node].signal(Signal::CONT);
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         while let Some(&node) = running.last() {
             let is_hung = self.bed[node].disk.fault() == Some(DiskFault::Hung);
-            if is_hung && began.elapsed() > FAULTY_STOP_TIMEOUT {
+            if is_hung && started_at.elapsed() > FAULTY_STOP_TIMEOUT {
                 self.bed[node].signal(Signal::KILL);
             }
             if let Some(status) = self.bed[node].try_wait() {
                 self.check_no_crash(node, status)?;
                 self.writers.stop(node);
                 running.pop();
-            } else if began.elapsed() > nacre_testkit::testbed::DEADLINE {
+            } else if started_at.elapsed() > nacre_testkit::testbed::DEADLINE {
                 return Err(Invariant::Availability.violated(format!("node {node} does not stop")));
             } else {
                 std::thread::sleep(Duration::from_millis(10));

@@ -56,8 +56,9 @@ fn made_you_reset_closes_the_connection() {
         let (accepted, closed) = wire.flood(|number| provoke(2 * number + 1));
         assert!(accepted <= 1_024, "{accepted}");
         assert_eq!(closed.reason, Reason::ProvokedResets);
-        let began = wire.take_events().iter().filter(|line| line.starts_with("message")).count();
-        assert!(began <= 1_024);
+        let delivered =
+            wire.take_events().iter().filter(|line| line.starts_with("message")).count();
+        assert!(delivered <= 1_024);
         assert_closed(&mut wire, Reason::ProvokedResets);
     }
 }
@@ -285,7 +286,7 @@ fn interned_header_limit_rejects_only_new_strings() {
 #[test]
 fn missing_preface_times_out() {
     for sent in [&b""[..], &PREFACE[..10], PREFACE] {
-        let mut wire = TestConnection::fresh(limits());
+        let mut wire = TestConnection::before_preface(limits());
         wire.send(sent);
         assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 5_000));
         wire.now_ms += 4_999;
@@ -297,7 +298,7 @@ fn missing_preface_times_out() {
 
 #[test]
 fn unacknowledged_settings_time_out() {
-    let mut wire = TestConnection::fresh(limits());
+    let mut wire = TestConnection::before_preface(limits());
     wire.send([PREFACE, &frame(SETTINGS, 0, 0, &[])].concat());
     wire.now_ms += 14_999;
     wire.check().unwrap();

@@ -8,7 +8,7 @@ const OK_HEAD: &str = ":status=200 content-type=application/grpc grpc-encoding=i
 
 #[test]
 fn server_sends_settings_first_and_acknowledges_the_clients() {
-    let mut wire = TestConnection::fresh(limits());
+    let mut wire = TestConnection::before_preface(limits());
     assert_eq!(wire.take_frames(), ["SETTINGS", "WINDOW_UPDATE 0 983041"]);
     wire.send([PREFACE, &setting(4, 100)].concat());
     assert_eq!(wire.take_frames(), ["SETTINGS ack"]);
@@ -20,9 +20,9 @@ fn unary_call_gets_headers_data_and_trailers() {
     wire.send(unary(1, b"hello"));
     assert_eq!(wire.take_events(), ["message 1 hello"]);
     assert_eq!(wire.reply(1, b"good day"), Outcome::Written);
-    let answer = wire.take_frames();
+    let frames = wire.take_frames();
     assert_eq!(
-        answer,
+        frames,
         [
             format!("HEADERS 1 {OK_HEAD}"),
             "DATA 1 .....good day".to_owned(),
@@ -59,9 +59,9 @@ fn a_small_peer_table_is_not_used() {
     for stream in [1, 3] {
         wire.send(unary(stream, b"x"));
         wire.reply(stream, b"y");
-        let told = wire.take_frames();
-        assert!(told.contains(&format!("HEADERS {stream} {OK_HEAD}")));
-        assert!(told.contains(&format!("HEADERS {stream} end grpc-status=0")));
+        let frames = wire.take_frames();
+        assert!(frames.contains(&format!("HEADERS {stream} {OK_HEAD}")));
+        assert!(frames.contains(&format!("HEADERS {stream} end grpc-status=0")));
     }
 }
 
@@ -194,9 +194,9 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
     );
     // The client continues to send: it gets flow-control credit and no reset, and the data is
     // discarded.
-    let piece = frame(DATA, 0, 1, &[0; 16_384]);
+    let chunk = frame(DATA, 0, 1, &[0; 16_384]);
     for _ in 0..762 {
-        wire.send(&piece);
+        wire.send(&chunk);
     }
     wire.send(frame(DATA, END_STREAM, 1, &[]));
     let credits = wire.take_frames();
@@ -213,8 +213,8 @@ fn message_of_maximum_size_is_accepted() {
     let mut wire = TestConnection::new();
     let body = message(&vec![7; 10_485_760]);
     wire.send(call(1, "/unary"));
-    for piece in body.chunks(16_384) {
-        wire.send(frame(DATA, 0, 1, piece));
+    for chunk in body.chunks(16_384) {
+        wire.send(frame(DATA, 0, 1, chunk));
     }
     assert!(wire.codec.body_bytes() == body.len());
     wire.send(frame(DATA, END_STREAM, 1, &[]));
@@ -236,8 +236,8 @@ fn buffered_requests_are_limited_per_connection_and_core() {
         wire.send([call(1, "/unary"), frame(DATA, 0, 1, &half)].concat());
         assert!(wire.take_frames().is_empty());
         wire.send([call(3, "/unary"), frame(DATA, 0, 3, &half)].concat());
-        let told = wire.take_frames();
-        assert!(told[0].contains("grpc-status=8"), "{told:?}");
+        let frames = wire.take_frames();
+        assert!(frames[0].contains("grpc-status=8"), "{frames:?}");
         assert_eq!(wire.codec.counters.bodies_rejected, 1);
         wire.send(frame(DATA, END_STREAM, 1, &[7; 5]));
         assert_eq!(wire.take_events(), ["message 1 (600 bytes)"]);
@@ -259,8 +259,8 @@ fn invalid_message_framing_returns_internal() {
     for (expected, body) in cases {
         let mut wire = TestConnection::new();
         wire.send([call(1, "/unary"), frame(DATA, END_STREAM, 1, body)].concat());
-        let told = wire.take_frames();
-        assert!(told[0].contains("grpc-status=13") && told[0].contains(expected), "{told:?}");
+        let frames = wire.take_frames();
+        assert!(frames[0].contains("grpc-status=13") && frames[0].contains(expected), "{frames:?}");
         assert_eq!((wire.codec.counters.requests_malformed, wire.connection.streams()), (1, 0));
         assert!(wire.take_events().is_empty());
         // The same body, one byte per frame.
@@ -269,7 +269,7 @@ fn invalid_message_framing_returns_internal() {
             wire.send(frame(DATA, 0, 3, &[*byte]));
         }
         wire.send(frame(DATA, END_STREAM, 3, &[]));
-        assert_eq!(wire.take_frames()[0], told[0].replace("HEADERS 1", "HEADERS 3"));
+        assert_eq!(wire.take_frames()[0], frames[0].replace("HEADERS 1", "HEADERS 3"));
     }
 }
 
@@ -303,17 +303,17 @@ fn gzip_requests_are_inflated_within_the_message_limit() {
     let bomb = gzip(&vec![0; 10_485_761]);
     wire.send([encoded(7), frame(DATA, END_STREAM, 7, &bomb)].concat());
     wire.send([encoded(9), frame(DATA, END_STREAM, 9, &[1, 0, 0, 0, 2, 1, 2])].concat());
-    let told = wire.take_frames();
-    assert!(told[0].contains("grpc-status=8"), "{told:?}");
-    assert!(told[1].contains("grpc-status=13"), "{told:?}");
+    let frames = wire.take_frames();
+    assert!(frames[0].contains("grpc-status=8"), "{frames:?}");
+    assert!(frames[1].contains("grpc-status=13"), "{frames:?}");
 }
 
 #[test]
 fn other_encodings_are_unimplemented() {
     let mut wire = TestConnection::new();
     wire.send(call_with(1, "/unary", &[("grpc-encoding", "zstd")]));
-    let told = wire.take_frames();
-    assert!(told[0].contains("grpc-accept-encoding=identity,gzip grpc-status=12"), "{told:?}");
+    let frames = wire.take_frames();
+    assert!(frames[0].contains("grpc-accept-encoding=identity,gzip grpc-status=12"), "{frames:?}");
     assert_eq!(wire.codec.counters.encodings_unknown, 1);
 }
 
@@ -331,16 +331,22 @@ fn expired_call_ends_with_deadline_exceeded() {
     assert!(wire.take_frames().is_empty());
     wire.now_ms = due;
     wire.check().unwrap();
-    let told = wire.take_frames();
-    assert!(told[0].starts_with("HEADERS 1 end") && told[0].contains("grpc-status=4"), "{told:?}");
-    assert_eq!(told.len(), 1, "a request that has ended needs no reset");
+    let frames = wire.take_frames();
+    assert!(
+        frames[0].starts_with("HEADERS 1 end") && frames[0].contains("grpc-status=4"),
+        "{frames:?}"
+    );
+    assert_eq!(frames.len(), 1, "a request that has ended needs no reset");
     assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
     assert_eq!(wire.reply(1, b"late"), Outcome::Gone);
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
     assert_eq!(wire.now_ms, due + 500);
     wire.check().unwrap();
-    let told = wire.take_frames();
-    assert!(told[0].contains("grpc-status=4") && told[1] == "RST_STREAM 3 CANCEL", "{told:?}");
+    let frames = wire.take_frames();
+    assert!(
+        frames[0].contains("grpc-status=4") && frames[1] == "RST_STREAM 3 CANCEL",
+        "{frames:?}"
+    );
     assert_eq!(wire.codec.counters.deadlines_exceeded, 2);
 }
 
@@ -356,9 +362,9 @@ fn unfinished_request_times_out() {
     wire.now_ms += 60_000;
     assert!(wire.connection.next_check(&wire.codec).unwrap() <= wire.now_ms);
     wire.check().unwrap();
-    let told = wire.take_frames();
-    assert!(told[0].starts_with("HEADERS 3 end") && told[0].contains("grpc-status=4"));
-    assert_eq!(told[1..], ["RST_STREAM 3 CANCEL", "RST_STREAM 5 CANCEL"]);
+    let frames = wire.take_frames();
+    assert!(frames[0].starts_with("HEADERS 3 end") && frames[0].contains("grpc-status=4"));
+    assert_eq!(frames[1..], ["RST_STREAM 3 CANCEL", "RST_STREAM 5 CANCEL"]);
     assert_eq!(wire.connection.streams(), 1, "an open stream may be silent");
 }
 
@@ -406,11 +412,11 @@ fn goaway_completes_open_calls_and_refuses_new_ones() {
     wire.send(last_message(5, b"z"));
     wire.reply(5, b"w");
     wire.connection.reset_bidi(&mut wire.codec, &mut wire.out);
-    let told = wire.take_frames();
-    assert_eq!(told[0], "GOAWAY 5 NO_ERROR app_requested");
-    assert_eq!(told[1], "RST_STREAM 7 REFUSED_STREAM");
-    assert_eq!(told[2..5].iter().filter(|line| line.contains(" 3 ")).count(), 3);
-    assert_eq!(told.last().unwrap(), "RST_STREAM 1 CANCEL");
+    let frames = wire.take_frames();
+    assert_eq!(frames[0], "GOAWAY 5 NO_ERROR app_requested");
+    assert_eq!(frames[1], "RST_STREAM 7 REFUSED_STREAM");
+    assert_eq!(frames[2..5].iter().filter(|line| line.contains(" 3 ")).count(), 3);
+    assert_eq!(frames.last().unwrap(), "RST_STREAM 1 CANCEL");
     assert_eq!(wire.take_events(), ["message 3 x", "message 5 z"]);
     assert_eq!((wire.connection.streams(), wire.codec.http2.counters.streams_refused), (0, 1));
 }
@@ -421,6 +427,6 @@ fn failed_stream_sends_trailers_after_pushed_messages() {
     wire.send(call(1, "/bidi"));
     wire.push(1, b"a");
     wire.connection.fail(1, Status::Unavailable, "going 50%", &mut wire.codec, &mut wire.out);
-    let told = wire.take_frames();
-    assert_eq!(told[2], "HEADERS 1 end grpc-status=14 grpc-message=going 50%25");
+    let frames = wire.take_frames();
+    assert_eq!(frames[2], "HEADERS 1 end grpc-status=14 grpc-message=going 50%25");
 }

@@ -14,8 +14,8 @@ fn send_shared(wire: &mut TestConnection, stream: u32, body: &Bytes, last: bool)
 }
 
 fn data_bytes(lines: &[String], stream: u32) -> Vec<String> {
-    let wanted = format!("DATA {stream} ");
-    lines.iter().filter_map(|line| line.strip_prefix(&wanted)).map(str::to_owned).collect()
+    let prefix = format!("DATA {stream} ");
+    lines.iter().filter_map(|line| line.strip_prefix(&prefix)).map(str::to_owned).collect()
 }
 
 #[test]
@@ -25,9 +25,9 @@ fn large_response_is_split_into_frames_and_waits_for_the_window() {
     let body = Bytes::from(vec![b'b'; 100_000]);
     assert_eq!(send_shared(&mut wire, 1, &body, true), Outcome::Queued);
     // A window of 65,535 bytes: three full frames and a remainder.
-    let told = wire.take_frames();
+    let frames = wire.take_frames();
     assert_eq!(
-        data_bytes(&told, 1),
+        data_bytes(&frames, 1),
         ["(16384 bytes)"; 3].into_iter().chain(["(16383 bytes)"]).collect::<Vec<_>>()
     );
     assert_eq!(wire.connection.pending_bytes(), 100_007 - 65_535);
@@ -37,8 +37,8 @@ fn large_response_is_split_into_frames_and_waits_for_the_window() {
     wire.send(window_update(0, 10));
     assert_eq!(wire.take_frames(), ["DATA 1 bbbbbbbbbb"]);
     wire.send(window_update(0, 1 << 20));
-    let told = wire.take_frames();
-    assert_eq!(told.last().unwrap(), "HEADERS 1 end grpc-status=0");
+    let frames = wire.take_frames();
+    assert_eq!(frames.last().unwrap(), "HEADERS 1 end grpc-status=0");
     assert_eq!((wire.connection.pending_bytes(), wire.connection.streams()), (0, 0));
     assert!(body.is_unique());
 }
@@ -53,13 +53,13 @@ fn blocked_streams_are_served_round_robin() {
     }
     wire.take_frames();
     wire.send([window_update(1, 1 << 20), window_update(0, 48 * 1024)].concat());
-    let told = wire.take_frames();
-    let streams: Vec<&str> = told.iter().map(|line| &line[5..6]).collect();
+    let frames = wire.take_frames();
+    let streams: Vec<&str> = frames.iter().map(|line| &line[5..6]).collect();
     assert_eq!(streams, ["1", "3", "5"], "a frame of each");
 }
 
 #[test]
-fn a_later_window_setting_moves_open_streams_below_zero_and_back() {
+fn initial_window_change_can_make_stream_windows_negative() {
     let mut wire = TestConnection::new();
     wire.send([call(1, "/bidi"), window_update(0, 1 << 20)].concat());
     let body = Bytes::from(vec![b'b'; 993]);
@@ -87,8 +87,8 @@ fn buffered_pushes_keep_their_order() {
     assert_eq!(wire.push(1, b"third"), Outcome::Gone, "the end is decided");
     wire.take_frames();
     wire.send(window_update(1, 100));
-    let told = wire.take_frames();
-    assert_eq!(told, ["DATA 1 st.....second", "HEADERS 1 end grpc-status=0"]);
+    let frames = wire.take_frames();
+    assert_eq!(frames, ["DATA 1 st.....second", "HEADERS 1 end grpc-status=0"]);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limi
 }
 
 #[test]
-fn output_without_progress_ends_the_connection_and_progress_does_not() {
+fn stalled_output_times_out_and_progress_resets_the_timer() {
     let mut wire = TestConnection::new();
     wire.send([setting(4, 0), call(1, "/bidi")].concat());
     wire.push(1, b"never read");
@@ -223,12 +223,12 @@ fn window_update_is_sent_at_half_the_window() {
     let mut wire = TestConnection::new();
     wire.send(call(1, "/bidi"));
     wire.take_frames();
-    let piece = frame(DATA, 0, 1, &message(&[7; 16_379]));
+    let chunk = frame(DATA, 0, 1, &message(&[7; 16_379]));
     for _ in 0..31 {
-        wire.send(&piece);
+        wire.send(&chunk);
     }
     assert!(wire.take_frames().is_empty());
-    wire.send(&piece);
+    wire.send(&chunk);
     assert_eq!(wire.take_frames(), ["WINDOW_UPDATE 0 524288", "WINDOW_UPDATE 1 524288"]);
 }
 

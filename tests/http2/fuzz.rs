@@ -10,7 +10,7 @@ use nacre_transport::http2::hpack::{self, Atoms, Head, Table, huffman};
 use super::oracle::SeededRng;
 use super::support::*;
 
-/// Runs `round` with new seeds until the time is over.
+/// Runs `round` with new seeds until the time budget is used up.
 #[allow(clippy::disallowed_methods, reason = "a time budget needs a clock")]
 fn run_fuzz(target: &str, mut round: impl FnMut(&mut SeededRng)) {
     let seed_of = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
@@ -132,17 +132,17 @@ fn split_randomly<'a>(bytes: &'a [u8], random: &mut SeededRng) -> Vec<&'a [u8]> 
     let (mut rest, mut chunks) = (bytes, Vec::new());
     let longest = 1 + random.below(60);
     while !rest.is_empty() {
-        let (chunk, behind) = rest.split_at((1 + random.below(longest)).min(rest.len()));
+        let (chunk, tail) = rest.split_at((1 + random.below(longest)).min(rest.len()));
         chunks.push(chunk);
-        rest = behind;
+        rest = tail;
     }
     chunks
 }
 
 fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
-    let answers = random.next();
-    let whole = serve(&[bytes], answers);
-    let chunked = serve(&split_randomly(bytes, random), answers);
+    let reply_seed = random.next();
+    let whole = serve(&[bytes], reply_seed);
+    let chunked = serve(&split_randomly(bytes, random), reply_seed);
     assert_eq!(Decoder::new().lines(&whole.0), Decoder::new().lines(&chunked.0));
     assert_eq!((whole.1, whole.2), (chunked.1, chunked.2));
 }
@@ -246,11 +246,11 @@ fn grpc_messages_survive_any_framing() {
         }
         let mut wire = TestConnection::new();
         wire.send(call(1, "/bidi"));
-        for piece in split_randomly(&body, random) {
+        for chunk in split_randomly(&body, random) {
             let pad = random.below(5) as u8;
             let bytes = match pad {
-                0 => frame(DATA, 0, 1, piece),
-                _ => frame(DATA, PADDED, 1, &[&[pad][..], piece, &[0; 5][..pad.into()]].concat()),
+                0 => frame(DATA, 0, 1, chunk),
+                _ => frame(DATA, PADDED, 1, &[&[pad][..], chunk, &[0; 5][..pad.into()]].concat()),
             };
             for part in split_randomly(&bytes, random) {
                 wire.send(part);

@@ -1,4 +1,4 @@
-//! The interop clients of gRPC libraries, each with all of its cases that need no cloud.
+//! Runs the interop clients of gRPC libraries, with all test cases that need no cloud credentials.
 
 use std::net::TcpListener;
 

@@ -92,30 +92,30 @@ fn headers_interoperate_with_h2_in_both_directions() {
         run(async move {
             let mut random = SeededRng(seed);
             let sent: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
-            let answers: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
+            let responses: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let (near, far) = tokio::io::duplex(4_096);
-            let server = serve_heads(far, answers.clone());
+            let server = serve_heads(far, responses.clone());
             let client = async {
                 let (mut send, connection) = client::handshake(near).await.unwrap();
                 let calls = async move {
-                    for (fields, expected) in sent.iter().zip(&answers) {
+                    for (fields, expected) in sent.iter().zip(&responses) {
                         let mut request = Request::get("http://localhost/path");
                         for (name, value) in fields {
                             request = request.header(name, value);
                         }
                         send = send.ready().await.unwrap();
-                        let (answer, _) =
+                        let (response, _) =
                             send.send_request(request.body(()).unwrap(), true).unwrap();
-                        let answer = answer.await.unwrap();
+                        let response = response.await.unwrap();
                         for (name, value) in expected {
                             let name = HeaderName::try_from(name).unwrap();
                             let value = HeaderValue::try_from(value).unwrap();
                             assert!(
-                                answer.headers().get_all(&name).iter().any(|v| *v == value),
+                                response.headers().get_all(&name).iter().any(|v| *v == value),
                                 "seed {seed}"
                             );
                         }
-                        assert_eq!(answer.headers().len(), expected.len(), "seed {seed}");
+                        assert_eq!(response.headers().len(), expected.len(), "seed {seed}");
                     }
                     sent
                 };
@@ -140,7 +140,7 @@ fn headers_interoperate_with_h2_in_both_directions() {
 async fn serve_echo(mut io: DuplexStream) {
     let mut codec = Codec::new(limits());
     let mut connection = Connection::new(0);
-    let (mut out, mut buffer, mut noted) =
+    let (mut out, mut buffer, mut service) =
         (Vec::new(), vec![0; 16_384], RecordingService::default());
     connection.send_preface(&mut codec, &mut out);
     loop {
@@ -151,8 +151,8 @@ async fn serve_echo(mut io: DuplexStream) {
             Ok(bytes) => bytes,
         };
         let input = &buffer[..bytes];
-        connection.receive(input, 0, &mut codec, &mut out, &mut noted).unwrap();
-        for (stream, method, message) in noted.messages.drain(..) {
+        connection.receive(input, 0, &mut codec, &mut out, &mut service).unwrap();
+        for (stream, method, message) in service.messages.drain(..) {
             let shared = Bytes::from(message);
             let message = Message { shared: Some(&shared), ..Message::default() };
             match method.kind {
@@ -180,23 +180,24 @@ async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
         .header("content-type", "application/grpc")
         .header("te", "trailers");
     send = send.ready().await.unwrap();
-    let (answer, mut stream) = send.send_request(request.body(()).unwrap(), false).unwrap();
+    let (response, mut stream) = send.send_request(request.body(()).unwrap(), false).unwrap();
     let mut rest = Bytes::from(message(&body));
     while !rest.is_empty() {
         stream.reserve_capacity(rest.len().min(1 + random.below(30_000)));
-        let room = std::future::poll_fn(|task| stream.poll_capacity(task)).await.unwrap().unwrap();
-        stream.send_data(rest.split_to(room.min(rest.len())), false).unwrap();
+        let capacity =
+            std::future::poll_fn(|task| stream.poll_capacity(task)).await.unwrap().unwrap();
+        stream.send_data(rest.split_to(capacity.min(rest.len())), false).unwrap();
     }
     stream.send_data(Bytes::new(), true).unwrap();
-    let mut answer = answer.await.unwrap().into_body();
+    let mut response = response.await.unwrap().into_body();
     let mut received = Vec::new();
-    while let Some(piece) = answer.data().await {
-        let piece = piece.unwrap();
-        received.extend_from_slice(&piece);
-        answer.flow_control().release_capacity(piece.len()).unwrap();
+    while let Some(chunk) = response.data().await {
+        let chunk = chunk.unwrap();
+        received.extend_from_slice(&chunk);
+        response.flow_control().release_capacity(chunk.len()).unwrap();
     }
     assert!(received == message(&body), "seed {seed}");
-    let trailers = answer.trailers().await.unwrap().unwrap();
+    let trailers = response.trailers().await.unwrap().unwrap();
     assert_eq!(trailers["grpc-status"], "0");
 }
 

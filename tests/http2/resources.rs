@@ -61,7 +61,7 @@ fn idle_connection_with_an_open_stream_stays_small() {
 #[test]
 fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
     let mut wire = super::support::TestConnection::new();
-    let mut out_of_table = 0;
+    let mut atom_count = 0;
     for number in 0..500u32 {
         let mut block = super::support::block(&super::support::head_fields("/unary"));
         let timeout = format!("{}u", 29_994_383 - number);
@@ -70,9 +70,9 @@ fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
         wire.send(frame(HEADERS, END_HEADERS, stream, &block));
         wire.send(last_message(stream, b"x"));
         wire.reply(stream, b"y");
-        out_of_table = wire.codec.http2.atoms.len();
+        atom_count = wire.codec.http2.atoms.len();
     }
-    assert_eq!((wire.service.messages.len(), out_of_table), (500, 0));
+    assert_eq!((wire.service.messages.len(), atom_count), (500, 0));
     wire.connection.shrink();
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");

@@ -160,7 +160,7 @@ fn trailers_of_the_client_end_the_request() {
 
 #[test]
 fn closed_stream_rejects_only_data_and_headers() {
-    let gone = |after: &[u8]| {
+    let response_after_close = |after: &[u8]| {
         let mut wire = TestConnection::new();
         wire.send(unary(1, b"x"));
         wire.reply(1, b"y");
@@ -168,11 +168,11 @@ fn closed_stream_rejects_only_data_and_headers() {
         let _ = wire.try_send(after);
         wire.take_frames().pop().unwrap_or_default()
     };
-    assert!(gone(&frame(DATA, 0, 1, b"x")).contains("STREAM_CLOSED"));
-    assert!(gone(&call(1, "/unary")).contains("STREAM_CLOSED"));
-    assert_eq!(gone(&window_update(1, 5)), "");
-    assert_eq!(gone(&frame(RST_STREAM, 0, 1, &[0; 4])), "");
-    assert_eq!(gone(&frame(PRIORITY, 0, 1, &[0; 5])), "");
+    assert!(response_after_close(&frame(DATA, 0, 1, b"x")).contains("STREAM_CLOSED"));
+    assert!(response_after_close(&call(1, "/unary")).contains("STREAM_CLOSED"));
+    assert_eq!(response_after_close(&window_update(1, 5)), "");
+    assert_eq!(response_after_close(&frame(RST_STREAM, 0, 1, &[0; 4])), "");
+    assert_eq!(response_after_close(&frame(PRIORITY, 0, 1, &[0; 5])), "");
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn fragmented_header_block_is_reassembled() {
 #[test]
 fn the_first_bytes_must_be_the_preface_and_settings() {
     let first = |bytes: &[u8]| {
-        let mut wire = TestConnection::fresh(limits());
+        let mut wire = TestConnection::before_preface(limits());
         wire.take_frames();
         let reason = wire.try_send(bytes).unwrap_err().reason;
         assert!(wire.take_frames()[0].starts_with("GOAWAY 0 PROTOCOL_ERROR"));

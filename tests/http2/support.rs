@@ -79,7 +79,6 @@ pub fn last_message(stream: u32, bytes: &[u8]) -> Vec<u8> {
     frame(DATA, END_STREAM, stream, &message(bytes))
 }
 
-/// A whole unary call.
 pub fn unary(stream: u32, bytes: &[u8]) -> Vec<u8> {
     [call(stream, "/unary"), last_message(stream, bytes)].concat()
 }
@@ -158,7 +157,7 @@ pub fn limits() -> Limits {
 
 impl TestConnection {
     /// A connection before the preface.
-    pub fn fresh(limits: Limits) -> Self {
+    pub fn before_preface(limits: Limits) -> Self {
         let mut codec = Codec::new(limits);
         let mut out = Vec::new();
         let now_ms = 1_000_000;
@@ -170,7 +169,7 @@ impl TestConnection {
 
     /// A connection after preface and settings of both sides.
     pub fn with_limits(limits: Limits) -> Self {
-        let mut wire = Self::fresh(limits);
+        let mut wire = Self::before_preface(limits);
         let hello = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, ACK, 0, &[])].concat();
         wire.send(hello);
         wire.take_frames();

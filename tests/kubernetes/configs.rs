@@ -148,7 +148,7 @@ fn changes_are_synced_both_ways() {
 }
 
 #[test]
-fn an_empty_node_erases_nothing() {
+fn wiped_node_deletes_nothing_in_kubernetes() {
     let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "1"})) else { return };
     sync.kube.add(SECRETS, "db", json!({"data": {"word": "eA=="}}));
     until("the Secret is synced", || sync.key_status("secret.db", "word")["ready"] == true);
@@ -160,7 +160,7 @@ fn an_empty_node_erases_nothing() {
 }
 
 /// Changes all keys after `save`, then brings the old state back with `restore`.
-fn an_old_state_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path)) {
+fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path)) {
     let data = json!({"changed": "old", "deleted": "old"});
     let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
     let copy = sync.node.home().join("copy");
@@ -189,7 +189,7 @@ fn an_old_state_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path
 
 #[test]
 fn a_restored_backup_reverts_nothing() {
-    an_old_state_reverts_nothing(
+    assert_restore_reverts_nothing(
         |data, to| run(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data)),
         |from, data| run(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data)),
     );
@@ -198,7 +198,7 @@ fn a_restored_backup_reverts_nothing() {
 #[test]
 fn a_restored_disk_snapshot_reverts_nothing() {
     let copy = |from: &Path, to: &Path| run(Command::new("cp").arg("-a").args([from, to]));
-    an_old_state_reverts_nothing(copy, copy);
+    assert_restore_reverts_nothing(copy, copy);
 }
 
 #[test]

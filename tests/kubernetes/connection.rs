@@ -4,7 +4,8 @@ use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
 use crate::kubernetes::incoming::{IMPORT, LISTS, wait_for};
 use crate::kubernetes::relay::Relay;
 use crate::kubernetes::support::{
-    Namespace, SERVICES, addresses, counter, listed, status, until, wait_for_alert, wait_for_log,
+    Namespace, SERVICES, addresses, counter, instance_list, status, until, wait_for_alert,
+    wait_for_log,
 };
 use serde_json::json;
 
@@ -26,9 +27,9 @@ fn objects_are_listed_again_after_a_lost_connection() {
         let service = json!({"metadata": {"labels": {"paged": "yes"}}, "spec": spec});
         kube.add(SERVICES, &format!("a{number}"), service);
     }
-    kube.run("unlabelled", &["192.0.2.9"]);
+    kube.add_service("unlabelled", &["192.0.2.9"]);
     for name in ["orders", "users"] {
-        kube.run(name, &["192.0.2.1"]);
+        kube.add_service(name, &["192.0.2.1"]);
         kube.patch(SERVICES, name, &json!({"metadata": {"labels": {"paged": "yes"}}}));
     }
     let relay = relayed(&kube);
@@ -36,7 +37,8 @@ fn objects_are_listed_again_after_a_lost_connection() {
     let port = node.http_port();
     wait_for(port, "orders", &["192.0.2.1"]);
     wait_for(port, "users", &["192.0.2.1"]);
-    let (before, lists) = (listed(port, "prod", "orders")["hosts"].take(), counter(port, LISTS));
+    let (before, lists) =
+        (instance_list(port, "prod", "orders")["hosts"].take(), counter(port, LISTS));
     relay.interrupt();
     wait_for_alert(&node, "2 Kubernetes watches are failing");
     kube.set_endpoints("users", &["192.0.2.3"]);
@@ -53,14 +55,14 @@ fn objects_are_listed_again_after_a_lost_connection() {
     relay.resume();
     wait_for(port, "users", &[]);
     until("it was listed again", || counter(port, LISTS) > lists);
-    assert_eq!(listed(port, "prod", "orders")["hosts"], before);
+    assert_eq!(instance_list(port, "prod", "orders")["hosts"], before);
     assert!(addresses(port, "prod", "unlabelled").is_empty());
 }
 
 #[test]
 fn nothing_changes_during_an_outage() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1", "192.0.2.2"]);
+    kube.add_service("orders", &["192.0.2.1", "192.0.2.2"]);
     let relay = relayed(&kube);
     let mut node = kube.start(&IMPORT);
     let port = node.http_port();
@@ -84,7 +86,7 @@ fn nothing_changes_during_an_outage() {
 #[test]
 fn a_panic_fails_only_its_operation() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
     wait_for_log(&node, "internal error in kubernetes");
     wait_for(node.http_port(), "orders", &["192.0.2.1"]);
@@ -94,8 +96,8 @@ fn a_panic_fails_only_its_operation() {
 #[test]
 fn a_forbidden_namespace_affects_only_itself() {
     let (Some(kube), Some(other)) = (Namespace::create(), Namespace::create()) else { return };
-    kube.run("orders", &["192.0.2.1"]);
-    other.run("users", &["192.0.2.2"]);
+    kube.add_service("orders", &["192.0.2.1"]);
+    other.add_service("users", &["192.0.2.2"]);
     let namespaces = format!("namespaces=NS=prod,{}=prod", other.name);
     let mut node = kube.start(&["enabled=true", &namespaces]);
     wait_for(node.http_port(), "users", &["192.0.2.2"]);
@@ -119,7 +121,7 @@ fn a_forbidden_namespace_affects_only_itself() {
 #[test]
 fn tls_server_name_and_proxy_url_are_used() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     // The certificate does not name this address.
     let relay = Relay::start("127.0.0.2", kube.api.port, false);
     let server = format!("https://{}", relay.address);

@@ -12,7 +12,7 @@ use std::fs;
 #[test]
 fn invalid_credentials_are_reported_and_reloaded() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let certificates = Certificates::generate();
     let (certificate, other_key) = (certificates.path("client"), certificates.path("server-key"));
     let mismatched = json!({"client-certificate": certificate, "client-key": other_key});
@@ -35,7 +35,7 @@ fn invalid_credentials_are_reported_and_reloaded() {
 #[test]
 fn a_new_inline_token_is_used() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     kube.write_kubeconfig(json!({}), &json!({"token": "expired"}));
     let node = kube.start(&IMPORT);
     wait_for_log(&node, "HTTP 401: Unauthorized");
@@ -46,7 +46,7 @@ fn a_new_inline_token_is_used() {
 #[test]
 fn impersonation_limits_the_permissions() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nobody"}));
     let node = kube.start(&IMPORT);
     wait_for_alert(&node, "HTTP 403");
@@ -70,7 +70,7 @@ fn use_plugin(kube: &Namespace, script: &str) {
 #[test]
 fn an_exec_plugin_is_run_again_after_a_401() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     use_plugin(&kube, "echo not logged in >&2; exit 7");
     let node = kube.start(&IMPORT);
     wait_for_alert(&node, "plugin 'sh' failed: exit status: 7: not logged in");
@@ -91,7 +91,7 @@ fn an_exec_plugin_is_run_again_after_a_401() {
 #[test]
 fn an_exec_plugin_that_hangs_is_killed() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let output = json!({"status": {"token": NACRE_TOKEN}});
     let hang_once = r#"[ -e "$DIR/pid" ] || { echo $$ >"$DIR/pid"; exec sleep 300; }"#;
     use_plugin(&kube, &format!("{hang_once}; echo '{output}'"));

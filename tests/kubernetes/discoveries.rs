@@ -2,7 +2,7 @@
 
 use crate::kubernetes::outgoing::{published, register};
 use crate::kubernetes::support::{
-    DISCOVERIES, Namespace, SERVICES, addresses_of, listed_of, request_ok, service, until,
+    DISCOVERIES, Namespace, SERVICES, addresses_in, instance_list_in, request_ok, service, until,
     wait_for_alert,
 };
 use serde_json::json;
@@ -10,15 +10,15 @@ use serde_json::json;
 #[test]
 fn a_service_discovery_imports_services_and_reports_them() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
-    kube.run("users", &["192.0.2.2"]);
+    kube.add_service("orders", &["192.0.2.1"]);
+    kube.add_service("users", &["192.0.2.2"]);
     let spec = json!({"services": ["orders"], "nacosServer": {"namespace": "prod"}});
     let metadata = json!({"finalizers": ["nacos.io/sd-finalizer"]});
     kube.add(DISCOVERIES, "some", json!({"metadata": metadata, "spec": spec}));
     kube.add(DISCOVERIES, "foreign", json!({"spec": {"nacosServer": {"namespace": "other"}}}));
     kube.add(DISCOVERIES, "invalid", json!({"spec": {"services": 7}}));
     let node = kube.start(&["resources=NS=prod"]);
-    let has = |service: &str| addresses_of(node.http_port(), ["prod", "DEFAULT_GROUP", service]);
+    let has = |service: &str| addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", service]);
     until("the service is imported", || has("orders") == ["192.0.2.1:8080"]);
     let status = |name: &str| kube.get(DISCOVERIES, name)["status"].take();
     until("it is ready", || {
@@ -36,10 +36,10 @@ fn a_service_discovery_imports_services_and_reports_them() {
 #[test]
 fn a_deleted_service_is_not_published_back() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
     let node = kube.start(&["resources=NS=prod", "publish=prod=NS"]);
-    let orders = || addresses_of(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
+    let orders = || addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
     until("the service is imported", || orders().len() == 1);
     kube.delete(SERVICES, "orders");
     until("its instances are removed", || orders().is_empty());
@@ -54,7 +54,7 @@ fn a_deleted_service_is_not_published_back() {
 #[test]
 fn instances_of_the_controller_are_adopted_or_reported() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start(&["resources=NS=prod"]);
     register(&node, "orders", "192.0.2.1");
     let instance = "ns/instance?namespaceId=prod&serviceName=orders&port=8080&ephemeral=false";
@@ -65,7 +65,7 @@ fn instances_of_the_controller_are_adopted_or_reported() {
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
     let has = |expected: &[&str]| {
         until(&format!("{expected:?}"), || {
-            let list = listed_of(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
+            let list = instance_list_in(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
             let hosts = list["hosts"].as_array().into_iter().flatten();
             let mut found: Vec<_> = hosts
                 .map(|it| format!("{} {}", it["ip"].as_str().unwrap_or("?"), it["weight"]))

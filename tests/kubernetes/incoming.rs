@@ -1,8 +1,8 @@
 //! Kubernetes Services are imported as nacre services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, addresses, command, counter, listed, request_ok, slice, status,
-    until, wait_for_alert,
+    Namespace, SERVICES, SLICES, addresses, command, counter, instance_list, request_ok, slice,
+    status, until, wait_for_alert,
 };
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::Nodes;
@@ -20,12 +20,12 @@ pub fn wait_for(port: u16, service: &str, ips: &[&str]) {
 #[test]
 fn endpoints_are_instances_while_they_are_ready() {
     let (Some(kube), Some(other)) = (Namespace::create(), Namespace::create()) else { return };
-    kube.run("orders", &["192.0.2.1", "192.0.2.2!"]);
-    other.run("orders", &["192.0.2.9"]);
+    kube.add_service("orders", &["192.0.2.1", "192.0.2.2!"]);
+    other.add_service("orders", &["192.0.2.9"]);
     let node = kube.start(&IMPORT);
     let port = node.http_port();
     wait_for(port, "orders", &["192.0.2.1"]);
-    let host = &listed(port, "prod", "orders")["hosts"][0];
+    let host = &instance_list(port, "prod", "orders")["hosts"][0];
     let expected = json!({"kubernetes.service": format!("{}/orders", kube.name), "app": "shop"});
     assert_eq!((&host["metadata"], &host["ephemeral"]), (&expected, &json!(false)));
     let namespaces = get_text(port, "/nacos/v1/console/namespaces").expect("a response");
@@ -33,7 +33,9 @@ fn endpoints_are_instances_while_they_are_ready() {
     kube.set_endpoints("orders", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
     wait_for(port, "orders", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
     kube.set_endpoints("orders", &["192.0.2.1!", "192.0.2.3!"]);
-    until("clients get no instance", || listed(port, "prod", "orders")["hosts"] == json!([]));
+    until("clients get no instance", || {
+        instance_list(port, "prod", "orders")["hosts"] == json!([])
+    });
     kube.set_endpoints("orders", &["192.0.2.3"]);
     wait_for(port, "orders", &["192.0.2.3"]);
     let renamed = json!({"metadata": {"annotations": {"nacos.io/service-name": "Orders"}}});
@@ -48,7 +50,7 @@ fn endpoints_are_instances_while_they_are_ready() {
 #[test]
 fn kubernetes_is_authoritative_for_imported_instances() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start(&IMPORT);
     let port = node.http_port();
     wait_for(port, "orders", &["192.0.2.1"]);
@@ -58,14 +60,16 @@ fn kubernetes_is_authoritative_for_imported_instances() {
     wait_for(port, "orders", &["192.0.2.1"]);
     request_ok(&node, "PUT", &format!("{instance}&weight=5"));
     kube.set_endpoints("orders", &["192.0.2.1!"]);
-    until("clients get no instance", || listed(port, "prod", "orders")["hosts"] == json!([]));
+    until("clients get no instance", || {
+        instance_list(port, "prod", "orders")["hosts"] == json!([])
+    });
     let all = "/nacos/v1/ns/catalog/instances?namespaceId=prod&serviceName=KUBERNETES@@orders&\
                clusterName=DEFAULT&pageNo=1&pageSize=9";
     let all = get_text(port, all).expect("a response");
     assert!(all.contains("192.0.2.1"), "without its instance, the edit would expire: {all}");
     kube.set_endpoints("orders", &["192.0.2.1"]);
     wait_for(port, "orders", &["192.0.2.1"]);
-    assert_eq!(listed(port, "prod", "orders")["hosts"][0]["weight"], 5.0);
+    assert_eq!(instance_list(port, "prod", "orders")["hosts"][0]["weight"], 5.0);
 }
 
 #[test]
@@ -77,12 +81,12 @@ fn other_instances_of_an_imported_service_keep_their_health_checks() {
     let address = process.local_addr().expect("an address");
     let register = |service| {
         let name = format!("namespaceId=prod&groupName=KUBERNETES&serviceName={service}");
-        let place = format!("ip=127.0.0.1&port={}&ephemeral=false", address.port());
-        request_ok(&node, "POST", &format!("ns/instance?{name}&{place}"));
+        let endpoint = format!("ip=127.0.0.1&port={}&ephemeral=false", address.port());
+        request_ok(&node, "POST", &format!("ns/instance?{name}&{endpoint}"));
     };
     register("before");
     for service in ["before", "after"] {
-        kube.run(service, &["192.0.2.1"]);
+        kube.add_service(service, &["192.0.2.1"]);
         until("it is imported", || {
             addresses(port, "prod", service).contains(&"192.0.2.1:8080".to_owned())
         });
@@ -113,7 +117,7 @@ fn a_service_without_a_selector_may_have_any_address_type() {
 #[test]
 fn one_node_is_active_and_another_takes_over() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let settings = kube.settings(&IMPORT);
     let mut nodes = Nodes::start_with(3, &settings.iter().map(String::as_str).collect::<Vec<_>>());
     let mut ports: Vec<u16> = nodes.nodes.iter().map(|node| node.http_port()).collect();
@@ -138,8 +142,8 @@ fn instances_that_were_not_imported_stay() {
     let timeouts =
         "metadata=preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
     request_ok(&node, "POST", &format!("{instance}&serviceName=theirs&{timeouts}"));
-    kube.run("theirs", &["192.0.2.1"]);
-    kube.run("mixed", &["192.0.2.1"]);
+    kube.add_service("theirs", &["192.0.2.1"]);
+    kube.add_service("mixed", &["192.0.2.1"]);
     wait_for(port, "mixed", &["192.0.2.1"]);
     let cluster = "namespaceId=prod&serviceName=KUBERNETES@@mixed&clusterName=DEFAULT&checkPort=80&\
                    useInstancePort4Check=true&healthChecker=%7B%22type%22:%22NONE%22%7D";
@@ -157,7 +161,7 @@ fn instances_that_were_not_imported_stay() {
 fn mass_deletions_of_services_wait_for_confirmation() {
     let Some(kube) = Namespace::create() else { return };
     let names: Vec<_> = (0..12).map(|number| format!("s{number}")).collect();
-    names.iter().for_each(|name| kube.run(name, &["192.0.2.1"]));
+    names.iter().for_each(|name| kube.add_service(name, &["192.0.2.1"]));
     let mut node = kube.start(&IMPORT);
     let port = node.http_port();
     names.iter().for_each(|name| wait_for(port, name, &["192.0.2.1"]));

@@ -53,7 +53,7 @@ fn instances_become_endpoints_and_are_removed() {
     let spec = kube.get(SERVICES, "order-service")["spec"].take();
     assert_eq!((&spec["clusterIP"], &spec["ports"][0]["port"]), (&json!("None"), &json!(8080)));
     assert_eq!(kube.get(SLICES, SLICE)["metadata"]["labels"]["service.kubernetes.io/headless"], "");
-    kube.run("theirs", &["192.0.2.7"]);
+    kube.add_service("theirs", &["192.0.2.7"]);
     until("it is imported", || addresses(node.http_port(), "prod", "theirs").len() == 1);
     let added = json!({"labels": {"team": "shop"}, "annotations": {"note": "kept"}});
     kube.patch(SLICES, SLICE, &json!({ "metadata": added }));
@@ -77,7 +77,7 @@ fn instances_become_endpoints_and_are_removed() {
 #[test]
 fn objects_of_other_owners_are_never_changed() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let mut other = service();
     other["metadata"]["labels"]["nacre/owner"] = json!("another");
     kube.add(SERVICES, "users", other);

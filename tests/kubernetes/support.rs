@@ -121,7 +121,7 @@ impl Namespace {
     }
 
     /// Creates a Service with one slice.
-    pub fn run(&self, name: &str, addresses: &[&str]) {
+    pub fn add_service(&self, name: &str, addresses: &[&str]) {
         self.add(SERVICES, name, service());
         self.add(SLICES, &format!("{name}-1"), slice(name, addresses));
     }
@@ -130,12 +130,12 @@ impl Namespace {
         self.patch(SLICES, &format!("{name}-1"), &slice(name, addresses));
     }
 
-    /// Whether the node's metrics name this object, for this reason.
+    /// Whether the node's metrics report a problem with this object and reason.
     pub fn has_problem(&self, node: &Server, name: &str, reason: &str) -> bool {
         let metrics = get_text(node.http_port(), "/nacos/actuator/prometheus").unwrap_or_default();
         let labels = format!("object=\"{}/{name}\",reason=\"{reason}\"}} 1", self.name);
-        let is_it = |line: &str| line.starts_with("nacre_kubernetes_object_problem{");
-        metrics.lines().any(|line| is_it(line) && line.ends_with(&labels))
+        let is_problem = |line: &str| line.starts_with("nacre_kubernetes_object_problem{");
+        metrics.lines().any(|line| is_problem(line) && line.ends_with(&labels))
     }
 }
 
@@ -168,7 +168,6 @@ pub fn request_ok(node: &Server, method: &str, target: &str) {
     send_ok(node, method, &format!("/nacos/v1/{target}"));
 }
 
-/// A service with one port, 80.
 pub fn service() -> Value {
     json!({"metadata": {"labels": {"app": "shop"}}, "spec": {"ports": [{"port": 80}]}})
 }
@@ -188,11 +187,11 @@ pub fn slice(service: &str, addresses: &[&str]) -> Value {
 }
 
 /// The instance list of a service in the group `KUBERNETES`, as clients receive it.
-pub fn listed(port: u16, namespace: &str, service: &str) -> Value {
-    listed_of(port, [namespace, "KUBERNETES", service])
+pub fn instance_list(port: u16, namespace: &str, service: &str) -> Value {
+    instance_list_in(port, [namespace, "KUBERNETES", service])
 }
 
-pub fn listed_of(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
+pub fn instance_list_in(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
     let path = format!(
         "/nacos/v1/ns/instance/list?namespaceId={namespace}&groupName={group}&serviceName={service}"
     );
@@ -201,12 +200,12 @@ pub fn listed_of(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
 
 /// The sorted healthy instances, as `ip:port`, of a service in the group `KUBERNETES`.
 pub fn addresses(port: u16, namespace: &str, service: &str) -> Vec<String> {
-    addresses_of(port, [namespace, "KUBERNETES", service])
+    addresses_in(port, [namespace, "KUBERNETES", service])
 }
 
 /// The sorted healthy instances, as `ip:port`, of a service given by namespace, group and name.
-pub fn addresses_of(port: u16, name: [&str; 3]) -> Vec<String> {
-    let list = listed_of(port, name);
+pub fn addresses_in(port: u16, name: [&str; 3]) -> Vec<String> {
+    let list = instance_list_in(port, name);
     let hosts = list["hosts"].as_array().map_or(&[][..], Vec::as_slice);
     let healthy = hosts.iter().filter(|host| host["healthy"] == true);
     let mut all: Vec<_> = healthy
@@ -216,7 +215,7 @@ pub fn addresses_of(port: u16, name: [&str; 3]) -> Vec<String> {
     all
 }
 
-/// A counter of a node, by its whole name with labels.
+/// `name` includes the labels. Returns 0 if the counter is absent.
 pub fn counter(port: u16, name: &str) -> u64 {
     metric(port, name).unwrap_or_default() as u64
 }

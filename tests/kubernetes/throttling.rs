@@ -60,7 +60,7 @@ fn time_until(arrivals: &Arrivals, number: usize) -> Duration {
 #[test]
 fn retry_after_is_honoured() {
     let Some(kube) = Namespace::create() else { return };
-    kube.run("orders", &["192.0.2.1"]);
+    kube.add_service("orders", &["192.0.2.1"]);
     let arrivals = start_proxy(&kube, |number, _| match number {
         0 => Reply::Status(429, &[("Retry-After", "3")]),
         _ => Reply::Forward,

@@ -1,4 +1,4 @@
-//! Every writer of configs at once: no acknowledged change of one is undone by another without a
+//! All config writers together: no acknowledged change is undone by another writer without a
 //! conflict or an explicit overwrite. `NACRE_WRITERS_SEED` selects another sequence of steps.
 //!
 //! A change appends a unique line to the content that its writer last saw, which is often outdated.
@@ -40,11 +40,12 @@ struct Run {
     kube: Namespace,
     random: Random,
     lines: u32,
-    /// The acknowledged edits of shared configs: where, the data ID and the line.
+    /// The acknowledged edits of shared configs: store, data ID and line.
     edits: Vec<(Store, &'static str, String)>,
     /// The contents that were published with an explicit overwrite.
     overwrites: BTreeSet<String>,
-    /// Configs that only their creator writes: the writer, where, and whether it still wants them.
+    /// Configs that only their creator writes: the writer, the store, and whether they should
+    /// exist.
     private: BTreeMap<String, (&'static str, Store, bool)>,
     /// The shared config that a writer has read for its next step, and the content at that time.
     opened: BTreeMap<&'static str, (&'static str, String)>,
@@ -69,7 +70,7 @@ fn no_writer_undoes_the_change_of_another() {
             step(&mut run);
         }
     }
-    // The check precedes the resolution of conflicts too, which would restore a lost line.
+    // Also check before resolving conflicts, which would restore a lost line.
     run.check();
     until("all stores have the same contents", || SHARED.map(|id| run.resolve(id)) == [true; 3]);
     run.check();
@@ -151,12 +152,13 @@ impl Run {
             let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
             let versions = self.versions(id);
             for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {
-                let lost: Vec<_> = pair[0].lines().filter(|line| !has(&pair[1], line)).collect();
+                let lost: Vec<_> =
+                    pair[0].lines().filter(|line| !has_line(&pair[1], line)).collect();
                 assert!(lost.is_empty(), "{id} lost {lost:?} to:\n{}", pair[1]);
             }
             for (store, _, line) in self.edits.iter().filter(|edit| edit.1 == id) {
                 let mut contents = versions.iter().chain([&current[*store as usize]]);
-                assert!(contents.any(|content| has(content, line)), "{id} lost {line}");
+                assert!(contents.any(|content| has_line(content, line)), "{id} lost {line}");
             }
         }
         for (id, (_, store, is_wanted)) in &self.private {
@@ -169,6 +171,6 @@ impl Run {
     }
 }
 
-fn has(content: &str, line: &str) -> bool {
+fn has_line(content: &str, line: &str) -> bool {
     content.lines().any(|other| other == line)
 }

@@ -18,7 +18,7 @@ fn publish_prompt(server: &Server, version: &str) {
     post(server, &ai("prompt/submit"), &[prompt, ("version", version)]);
 }
 
-/// So long that the groups of its versions are named by a digest.
+/// Long enough that the groups of its versions are named by a digest.
 const SKILL: &str = "review-with-a-name-that-is-too-long-for-a-hexadecimal-group";
 
 fn fill(server: &Server) {
@@ -116,23 +116,23 @@ fn differing_resource_is_skipped_entirely() {
     let (old, new) = (Server::start(), Server::start());
     fill(&old);
     fill_with(&new, "1.5.0", "8002");
-    let own = configs(&new);
-    let is_left_out = |policy| {
+    let existing = configs(&new);
+    let assert_skipped = |policy| {
         let (text, exit) = import(&old.address(), &new, &["--conflict", policy]);
         assert!(exit == 1 && text.contains("MCP server public weather: "), "{text}");
         assert!(text.contains("delete it on the new server"), "{text}");
-        assert_eq!(configs(&new), own, "{text}");
+        assert_eq!(configs(&new), existing, "{text}");
         until("only its own address is listed", || ports(&new) == [8002]);
         text
     };
     for policy in ["skip", "overwrite"] {
-        assert!(is_left_out(policy).contains("AI resources that were not imported: 4"));
+        assert!(assert_skipped(policy).contains("AI resources that were not imported: 4"));
     }
     // Like Nacos, the source now has only Nacos' layout.
     let records = configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
     let is_kept = |id: &str| id.starts_with("prompt.") || id.starts_with("skill.");
     records.filter(|[_, id, _]| !is_kept(id)).for_each(|config| remove_config(&old, &config));
-    is_left_out("overwrite");
+    assert_skipped("overwrite");
 
     delete(&new, &ai("mcp"), &[("mcpName", "weather")]);
     delete(&new, &ai("a2a"), &[("agentName", "Travel Agent")]);
@@ -222,10 +222,11 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
 
     delete(&old, &ai("prompt"), &[prompt]);
     synchronize();
-    let is_left =
+    let is_prompt =
         |[group, id, _]: &[String; 3]| group.contains("prompt") || id.starts_with("prompt.");
-    let left: Vec<_> = configs(&new).into_iter().filter(is_left).map(|[group, ..]| group).collect();
-    assert_eq!(left, ["nacre-ai-record"], "only the tombstone");
+    let remaining: Vec<_> =
+        configs(&new).into_iter().filter(is_prompt).map(|[group, ..]| group).collect();
+    assert_eq!(remaining, ["nacre-ai-record"], "only the tombstone");
     assert_eq!(data(&new, &ai("prompt/list"), &[])["totalCount"], 0);
 }
 
@@ -295,8 +296,8 @@ fn a_private_resource_of_release_0_1_keeps_its_record() {
         (ai("storage"), 501, Value::Null),
         (ai("storage/list"), 501, Value::Null),
     ];
-    for (ask, status, data) in ["nacre-ai-record", "nacre-ai-content"].map(list) {
-        responses.push((format!("{ask}&namespaceId=public&pageNo=1"), status, data));
+    for (target, status, data) in ["nacre-ai-record", "nacre-ai-content"].map(list) {
+        responses.push((format!("{target}&namespaceId=public&pageNo=1"), status, data));
     }
     for row in rows.iter().filter(|it| it["groupName"].to_string().contains("nacre-ai-")) {
         let id = row["dataId"].as_str().expect("a data ID");
@@ -338,11 +339,12 @@ fn nacos_3_3(responses: &[(&str, u16, Value)]) -> MockNacos {
     let mut lines = include_str!("recorded/nacos-3.0.3.jsonl").replace("\"3.0.3\"", "\"3.3.0\"");
     let kinds = ["mcp", "agents", "prompt", "skills", "agentspecs"];
     let empty = kinds.map(|kind| (format!("{kind}/list"), 200, page(0, json!([]))));
-    let given = responses.iter().map(|(ask, status, data)| ((*ask).into(), *status, data.clone()));
-    for (ask, status, data) in empty.into_iter().chain(given) {
-        let ask = if ask.starts_with('/') { ask } else { ai(&ask) };
-        let (ask, answer) = (format!("GET {ask}"), json!({"code": 0, "data": data}));
-        lines += &format!("{}\n", json!({"ask": ask, "status": status, "answer": answer}));
+    let overrides =
+        responses.iter().map(|(target, status, data)| ((*target).into(), *status, data.clone()));
+    for (target, status, data) in empty.into_iter().chain(overrides) {
+        let target = if target.starts_with('/') { target } else { ai(&target) };
+        let (target, answer) = (format!("GET {target}"), json!({"code": 0, "data": data}));
+        lines += &format!("{}\n", json!({"ask": target, "status": status, "answer": answer}));
     }
     MockNacos::start(lines.leak())
 }
@@ -357,7 +359,7 @@ fn import_from(old: &MockNacos, new: &Server) -> (String, i32) {
     let login = ["--user", "nacos", "--password-file", file.to_str().expect("a path")];
     let (text, exit) = import(&old.address, new, &login);
     // The mock has no response for a write.
-    assert_eq!(old.unknown.try_iter().next(), None, "{text}");
+    assert_eq!(old.unmatched.try_iter().next(), None, "{text}");
     (text, exit)
 }
 

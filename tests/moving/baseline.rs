@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{
-    administrator, content, count, data, get, import, output, post, post_with, publish, remove,
-    request, until,
+    content, count, create_administrator, data, get, import, output, post, post_with, publish,
+    remove, request, until,
 };
 use nacre_testkit::server::{Server, binary};
 use std::process::Command;
@@ -12,7 +12,7 @@ fn has(server: &Server, data_id: &str, expected: &str) -> bool {
     content(server, data_id).as_deref() == Some(expected)
 }
 
-fn in_sync(bridge: &Bridge, configs: u64) {
+fn wait_for_sync(bridge: &Bridge, configs: u64) {
     until("all is in sync", || {
         let status = bridge.status();
         status["configs"] == configs
@@ -55,7 +55,7 @@ fn check_configs_sync_both_ways(old: &Server, address: &str) {
     until("a removal as well", || content(old, "from-new").is_none());
     let namespaces = data(&new, "/v3/admin/core/namespace/list", &[]);
     assert!(namespaces.to_string().contains("\"dev\""), "{namespaces}");
-    in_sync(&bridge, 1);
+    wait_for_sync(&bridge, 1);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn baseline_survives_a_bridge_restart() {
         publish(&old, data_id, "1");
     }
     let mut bridge = Bridge::start(&old.address(), &new);
-    in_sync(&bridge, 4);
+    wait_for_sync(&bridge, 4);
     let (text, exit) = output(&mut process::command(&old.address(), &new, &["--once"]));
     assert!(exit == 2 && text.contains("another bridge is running"), "{text}");
     bridge.kill();
@@ -127,7 +127,7 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     publish(&old, "changed", "1");
     publish(&old, "deleted", "1");
     let bridge = Bridge::start(&old.address(), &new);
-    in_sync(&bridge, 2);
+    wait_for_sync(&bridge, 2);
     let (backup, data) = (new.home().join("backup"), new.home().join("data"));
     run(Command::new(binary()).arg("backup").arg(&backup).arg("--data").arg(&data));
     publish(&old, "changed", "2");
@@ -136,7 +136,7 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     until("all is copied", || {
         has(&new, "changed", "2") && has(&new, "created", "1") && count(&new, "public") == 2
     });
-    in_sync(&bridge, 2);
+    wait_for_sync(&bridge, 2);
 
     new.kill();
     std::fs::remove_dir_all(&data).expect("remove the data");
@@ -158,7 +158,7 @@ fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
     publish(&old, "changed", "2");
     publish(&old, "created", "1");
     let bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    in_sync(&bridge, 2);
+    wait_for_sync(&bridge, 2);
 
     old.kill();
     std::fs::remove_dir_all(&data)
@@ -193,7 +193,7 @@ fn a_disk_snapshot_of_the_new_server_changes_nothing_on_the_old_one() {
     publish(&old, "a", "2");
     until("both are copied", || has(&new, "a", "2") && has_instance(&new));
     until("both have a baseline", || bridge.log().matches("on the new server").count() == 2);
-    in_sync(&bridge, 1);
+    wait_for_sync(&bridge, 1);
 
     new.kill();
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(snapshot, data)).expect("restore");
@@ -228,11 +228,11 @@ fn an_outdated_baseline_does_not_undo_a_rollback() {
 }
 
 #[test]
-fn a_replaced_nacre_gets_its_configs_back() {
+fn configs_are_restored_to_a_replaced_nacre() {
     let (mut old, new) = (Server::start(), Server::start());
     publish(&old, "kept", "1");
     let bridge = Bridge::start(&old.address(), &new);
-    in_sync(&bridge, 1);
+    wait_for_sync(&bridge, 1);
     old.kill();
     let empty = Server::spawn_on(old.http_port(), &[]);
     until("it is back", || content(&empty, "kept").is_some());
@@ -244,7 +244,7 @@ fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
     let (old, new) = (Server::start(), Server::start());
     (0..4).for_each(|number| publish(&old, &format!("c{number}"), "1"));
     let mut bridge = Bridge::start_with(&old.address(), &new, &["--max-deletions", "2"]);
-    in_sync(&bridge, 4);
+    wait_for_sync(&bridge, 4);
     bridge.kill();
     (0..3).for_each(|number| remove(&new, &format!("c{number}")));
     bridge.start_again();
@@ -304,10 +304,10 @@ fn attributes_are_copied_and_never_erased() {
     };
     publish(&old, "a", "1");
     let mut bridge = Bridge::start(&old.address(), &new);
-    in_sync(&bridge, 1);
+    wait_for_sync(&bridge, 1);
     tag("first");
     until("they are copied", || bridge.log().contains("update on the new server"));
-    in_sync(&bridge, 1);
+    wait_for_sync(&bridge, 1);
     assert_eq!(tags(&new), "first");
 
     bridge.kill();
@@ -376,7 +376,7 @@ fn a_rejected_config_affects_only_itself() {
 fn the_bridge_logs_in_again() {
     let expiry = "nacos.core.auth.plugin.nacos.token.expire.seconds=8";
     let mut old = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "-D", expiry]);
-    let (new, file) = (Server::start(), administrator(&old));
+    let (new, file) = (Server::start(), create_administrator(&old));
     let password = std::fs::read_to_string(&file).expect("the password");
     let login = [("username", "nacos"), ("password", &*password)];
     let _bridge =

@@ -94,7 +94,7 @@ fn watch(server: &Server, expected: &[u64], stop: &AtomicBool, polls: &AtomicU64
 }
 
 #[test]
-fn no_restart_shortens_a_list_on_the_other_side() {
+fn restarts_remove_no_instances_on_the_other_side() {
     let (mut old, new) = (Server::start(), Server::start());
     let mut bridge = Bridge::start(&old.address(), &new);
     let publishers = [publisher(&old, "held", 1), publisher(&new, "held", 2)];

@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Proxy};
 use crate::moving::support::{
-    administrator, command, content, count, data, delete, get, import, output, post, post_with,
-    publish, remove, request, until,
+    command, content, count, create_administrator, data, delete, get, import, output, post,
+    post_with, publish, remove, request, until,
 };
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -190,7 +190,7 @@ fn an_interrupted_replay_of_history_is_continued_and_never_bridged() {
     for version in ["1", "2", "3"] {
         publish(&old, "a", version);
     }
-    // What an import leaves if it is killed after the first former version.
+    // The state that an import leaves if it is killed after the first historical version.
     let replayed = [
         ("dataId", "a"),
         ("groupName", "G"),
@@ -261,7 +261,7 @@ fn a_permission_of_a_role_without_members_is_listed_and_grants_nothing() {
 }
 
 #[test]
-fn a_second_import_finds_what_was_removed_on_the_old_server() {
+fn second_import_detects_deletions_on_the_old_server() {
     let (old, new) = (Server::start(), Server::start());
     let config = [("dataId", "a"), ("groupName", "G"), ("content", "withdrawn")];
     let instance =
@@ -370,10 +370,10 @@ fn the_plan_warns_if_tokens_of_the_old_server_are_invalid_on_the_new_one() {
          nacos.core.auth.plugin.nacos.token.secret.key=b25seS1mb3ItdGhpcy10ZXN0LW9ubHktZm9yLXRoaXMtdGVzdA==";
     let with_key = ["-D", "nacos.core.auth.enabled=true", "-D", key];
     let old = Server::start_with(&with_key);
-    let from = administrator(&old);
+    let from = create_administrator(&old);
     for (arguments, warns) in [(&with_key[..2], true), (&with_key[..], false)] {
         let new = Server::start_with(arguments);
-        let to = administrator(&new);
+        let to = create_administrator(&new);
         let logins = [
             "--user",
             "nacos",

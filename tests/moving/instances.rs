@@ -29,8 +29,8 @@ fn is_copy(instance: &Value) -> bool {
 }
 
 fn state(server: &Server, port: u64) -> Value {
-    let found = instance(server, port);
-    json!([is_copy(&found), found["enabled"], found["weight"]])
+    let current = instance(server, port);
+    json!([is_copy(&current), current["enabled"], current["weight"]])
 }
 
 fn persistent<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
@@ -45,7 +45,7 @@ fn create_unchecked(server: &Server) {
     put(server, "/v1/ns/cluster", &[&cluster[..], &check].concat());
 }
 
-fn in_sync(bridge: &Bridge, copies: usize) {
+fn wait_for_sync(bridge: &Bridge, copies: usize) {
     until("all is in sync", || {
         let is_written = bridge.log().matches(": create on the new server\n").count() >= copies;
         let status = bridge.status();
@@ -111,14 +111,14 @@ fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
 }
 
 #[test]
-fn a_persistent_instance_stays_where_its_client_has_moved() {
+fn persistent_instance_is_kept_after_its_client_migrates() {
     let (old, new) = (Server::start(), Server::start());
     create_unchecked(&old);
     for port in ["1", "2"] {
         post(&old, INSTANCE, &persistent(port, &[]));
     }
     let bridge = Bridge::start(&old.address(), &new);
-    in_sync(&bridge, 2);
+    wait_for_sync(&bridge, 2);
     // Only the first client moves; the registration changes nothing that a list shows.
     post(&new, INSTANCE, &persistent("1", &[]));
     for port in ["1", "2"] {
@@ -144,7 +144,7 @@ fn a_restored_server_does_not_revive_a_retired_instance() {
     let bridge = Bridge::start(&old.address(), &new);
     delete(&old, INSTANCE, &persistent("1", &[]));
     until("it is retired", || bridge.log().contains("delete on the new server"));
-    in_sync(&bridge, 0);
+    wait_for_sync(&bridge, 0);
 
     new.kill();
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(snapshot, data)).expect("restore");
@@ -161,7 +161,7 @@ fn manual_health_and_overrides_are_copied_and_other_settings_are_listed() {
         post(&old, INSTANCE, &persistent(port, &[]));
     }
     let bridge = Bridge::start(&old.address(), &new);
-    in_sync(&bridge, 2);
+    wait_for_sync(&bridge, 2);
     put(&old, "/v1/ns/health/instance", &instance_params("1", &[("healthy", "false")]));
     put(&old, INSTANCE, &persistent("2", &[("enabled", "false")]));
     put(&old, "/v1/ns/service", &[("serviceName", "s"), ("protectThreshold", "0.5")]);
@@ -173,7 +173,7 @@ fn manual_health_and_overrides_are_copied_and_other_settings_are_listed() {
 }
 
 #[test]
-fn an_edited_copy_does_not_hide_the_client_that_moves_there() {
+fn edited_copy_does_not_hide_a_migrated_client() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
     let _bridge = Bridge::start(&old.address(), &new);
@@ -248,7 +248,7 @@ fn persistent_instances_sync_both_ways() {
     until("a removal", || instance(&old, 2).is_null());
     until("all is in sync", || bridge.status()["configs_differ"] == 0);
 
-    // Without a revision, a removal that the bridge has not watched may be data loss.
+    // Without a revision, a removal that the bridge did not observe may be data loss.
     bridge.kill();
     delete(&old, INSTANCE, &persistent("1"));
     bridge.start_again();

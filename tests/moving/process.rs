@@ -79,7 +79,6 @@ impl Bridge {
         status["conflicts"].as_array().expect("conflicts").clone()
     }
 
-    /// Runs `nacre bridge-resolve`.
     pub fn resolve(&self, more: &[&str]) -> (String, i32) {
         output(
             Command::new(binary()).args(["bridge-resolve", "--state"]).arg(self.state()).args(more),
@@ -87,7 +86,7 @@ impl Bridge {
     }
 
     pub fn kill(&mut self) {
-        // Succeeds also if it has ended by itself.
+        // Also succeeds if the process has already exited.
         self.child.kill().and_then(|()| self.child.wait()).expect("kill the bridge");
     }
 
@@ -133,8 +132,8 @@ impl Proxy {
     pub fn replacing(server: &Server, replacements: Replacements) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
-        let leads_to = Arc::new(AtomicU16::new(server.http_port()));
-        let target = leads_to.clone();
+        let target_port = Arc::new(AtomicU16::new(server.http_port()));
+        let target = target_port.clone();
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let port = target.load(Ordering::Relaxed);
@@ -145,7 +144,7 @@ impl Proxy {
                 std::thread::spawn(move || forward(server, client, replacements));
             }
         });
-        Self { port, target_port: leads_to }
+        Self { port, target_port }
     }
 
     pub fn address(&self) -> String {

@@ -5,7 +5,7 @@
 //! three more in the default namespace, a service with two persistent instances, and a user with
 //! one permission.
 
-use crate::moving::support::{administrator, data, get, import, post, request};
+use crate::moving::support::{create_administrator, data, get, import, post, request};
 use nacre_testkit::http::mock::{MockRequest, MockServer};
 use nacre_testkit::server::Server;
 use serde_json::Value;
@@ -22,46 +22,45 @@ struct RecordedResponse {
 }
 
 fn read(recording: &'static str) -> Vec<RecordedResponse> {
-    let one = |line: &'static str| {
+    let parse_line = |line: &'static str| {
         let line: Value = serde_json::from_str(line).expect("JSON");
-        let ask: &'static str = line["ask"].as_str().expect("a request").to_owned().leak();
-        let (method, target) = ask.split_once(' ').expect("a method");
+        let request: &'static str = line["ask"].as_str().expect("a request").to_owned().leak();
+        let (method, target) = request.split_once(' ').expect("a method");
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let pairs = query.split('&').filter(|pair| !pair.is_empty()).collect();
-        let answer = &line["answer"];
-        let body = answer.as_str().map_or_else(|| answer.to_string(), str::to_owned);
+        let response = &line["answer"];
+        let body = response.as_str().map_or_else(|| response.to_string(), str::to_owned);
         let status = line["status"].as_u64().expect("a status") as u16;
         RecordedResponse { method, path, pairs, status, body }
     };
-    recording.lines().map(one).collect()
+    recording.lines().map(parse_line).collect()
 }
 
 /// The maximum number of unmatched requests to record; the first is enough to fail a test.
-const UNKNOWN_MAX: usize = 16;
+const UNMATCHED_MAX: usize = 16;
 
 pub struct MockNacos {
     pub address: String,
     /// Requests without a recorded response.
-    pub unknown: mpsc::Receiver<String>,
+    pub unmatched: mpsc::Receiver<String>,
 }
 
 impl MockNacos {
     /// Serves the recording on a free port until the test ends.
     pub fn start(recording: &'static str) -> Self {
         let recorded = read(recording);
-        let (note, unknown) = mpsc::sync_channel(UNKNOWN_MAX);
+        let (sender, unmatched) = mpsc::sync_channel(UNMATCHED_MAX);
         let server = MockServer::start(move |request| {
             let (status, body) = find_response(&recorded, request).unwrap_or_else(|| {
-                let _ = note.try_send(format!("{} {}", request.method, request.target));
+                let _ = sender.try_send(format!("{} {}", request.method, request.target));
                 (404, "{}".to_owned())
             });
             request.respond(status, &body);
         });
-        Self { address: format!("127.0.0.1:{}", server.port()), unknown }
+        Self { address: format!("127.0.0.1:{}", server.port()), unmatched }
     }
 }
 
-/// The recorded response that best matches the request.
 fn find_response(recorded: &[RecordedResponse], request: &MockRequest) -> Option<(u16, String)> {
     let authorized = request.header("authorization") == Some("Bearer token-1");
     let target = request.target.strip_prefix("/nacos")?.replace("%40", "@");
@@ -81,13 +80,13 @@ fn find_response(recorded: &[RecordedResponse], request: &MockRequest) -> Option
     if path == "/v1/ns/service/names" {
         return Some((410, "gone".to_owned()));
     }
-    let fits = |one: &&RecordedResponse| {
-        one.method == request.method
-            && one.path == path
-            && one.pairs.iter().all(|pair| params.contains(pair))
+    let is_match = |response: &&RecordedResponse| {
+        response.method == request.method
+            && response.path == path
+            && response.pairs.iter().all(|pair| params.contains(pair))
     };
-    let found = recorded.iter().filter(fits).max_by_key(|one| one.pairs.len())?;
-    Some((found.status, found.body.clone()))
+    let best = recorded.iter().filter(is_match).max_by_key(|response| response.pairs.len())?;
+    Some((best.status, best.body.clone()))
 }
 
 fn check_full_import(version: &str, recording: &'static str) {
@@ -100,14 +99,14 @@ fn check_full_import(version: &str, recording: &'static str) {
     let expected = format!("{}/nacos: authentication is required", old.address);
     assert!(exit == 2 && text.contains(&expected), "{text}");
 
-    let (ours, theirs) = (home.to_str().expect("a path"), administrator(&new));
+    let (ours, theirs) = (home.to_str().expect("a path"), create_administrator(&new));
     let logins = ["--user", "nacos", "--password-file", ours, "--to-user", "nacos"];
     let (text, exit) = import(
         &old.address,
         &new,
         &[&logins[..], &["--to-password-file", theirs.as_str()]].concat(),
     );
-    assert_eq!(old.unknown.try_iter().next(), None, "nobody has recorded an answer: {text}");
+    assert_eq!(old.unmatched.try_iter().next(), None, "nobody has recorded an answer: {text}");
     assert!(exit == 0 && text.contains(&format!("(Nacos {version})")), "{text}");
     assert!(text.contains("4 configs equal, 0 differ, 0 missing"), "{text}");
     assert!(text.contains("copied: 4 configs, 1 beta releases"), "{text}");

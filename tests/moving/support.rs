@@ -23,7 +23,6 @@ pub fn data(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Value {
     value["data"].take()
 }
 
-/// POST of a form, which must succeed.
 pub fn post(server: &Server, path: &str, pairs: &[(&str, &str)]) {
     post_with(server, path, pairs, &[]);
 }
@@ -32,12 +31,10 @@ pub fn post_with(server: &Server, path: &str, pairs: &[(&str, &str)], headers: &
     request(server, "POST", path).headers(headers).form(pairs).send_ok();
 }
 
-/// PUT, which must succeed.
 pub fn put(server: &Server, path: &str, pairs: &[(&str, &str)]) {
     request(server, "PUT", path).query(pairs).send_ok();
 }
 
-/// DELETE, which must succeed.
 pub fn delete(server: &Server, path: &str, pairs: &[(&str, &str)]) {
     request(server, "DELETE", path).query(pairs).send_ok();
 }
@@ -64,7 +61,6 @@ pub fn count(server: &Server, namespace: &str) -> u64 {
     data(server, "/v3/admin/cs/config/list", &pairs)["totalCount"].as_u64().unwrap_or(0)
 }
 
-/// `nacre import` from `source` to a server.
 pub fn command(source: &str, target: &Server) -> Command {
     let mut command = Command::new(binary());
     command.args(["import", source, "--to", &target.address(), "--data"]);
@@ -86,14 +82,14 @@ pub fn output(command: &mut Command) -> (String, i32) {
 }
 
 /// Creates a node's administrator. Returns the path of a file with the password.
-pub fn administrator(server: &Server) -> String {
-    let made = Command::new(binary())
+pub fn create_administrator(server: &Server) -> String {
+    let output = Command::new(binary())
         .args(["user", "admin", "--generate", "--data"])
         .arg(server.home().join("data"))
         .output()
         .expect("make the administrator");
-    let made = String::from_utf8_lossy(&made.stdout).into_owned();
-    let password = made.lines().find_map(|line| line.strip_prefix("password: "));
+    let output = String::from_utf8_lossy(&output.stdout).into_owned();
+    let password = output.lines().find_map(|line| line.strip_prefix("password: "));
     let file = server.home().join("theirs");
     std::fs::write(&file, password.expect("a password")).expect("write it");
     file.to_str().expect("a path").to_owned()

@@ -24,7 +24,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(repository(path)).expect(path)
 }
 
-/// The text under a heading of the second level.
+/// The text under a second-level heading.
 fn section(page: &str, heading: &str) -> String {
     let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
     rest.split("\n## ").next().unwrap_or_default().to_owned()
@@ -56,7 +56,6 @@ fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// A process that is killed when dropped.
 struct Process(Child);
 
 impl Drop for Process {

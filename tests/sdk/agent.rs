@@ -22,6 +22,6 @@ fn java_3_1_1_calls_a_python_server_that_the_agent_runs() {
     let response = java.call_ok("call", json!({"service": "orders", "group": "JUDGED"}));
     assert_eq!(response, port.to_string());
     agent.signal(Signal::TERM);
-    agent.exits(0);
+    agent.assert_exit(0);
     until("the SDK finds no instance", || java.select("orders").is_empty());
 }

@@ -58,7 +58,7 @@ impl Cluster {
         cluster
     }
 
-    /// A request of the administrator, to a path below `/v3`.
+    /// Sends a request as the administrator, to a path below `/v3`.
     fn request(
         &self,
         node: usize,
@@ -116,7 +116,7 @@ fn clients_use_the_registry_of_a_cluster() {
     let cluster = &Cluster::new(&nodes);
     let java = scope(|scope| {
         let java = [JAVA_3_1, JAVA_3_2].map(|sdk| scope.spawn(move || exercise(cluster, sdk)));
-        scope.spawn(|| exercise(cluster, PYTHON).endpoints_leave_with_their_provider());
+        scope.spawn(|| exercise(cluster, PYTHON).check_endpoints_removed_with_provider());
         scope.spawn(|| python::maintainer_and_wrapper(cluster));
         java.map(|thread| thread.join().expect("the cases of a Java client"))
     });
@@ -130,6 +130,6 @@ fn clients_use_the_registry_of_a_cluster() {
             clients.publisher(cluster).is_some_and(|publisher| publisher != before)
         });
         clients.wait_for_endpoints();
-        clients.endpoints_leave_with_their_provider();
+        clients.check_endpoints_removed_with_provider();
     }
 }

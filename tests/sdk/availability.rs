@@ -71,7 +71,7 @@ impl Plan {
     }
 }
 
-/// Ends the background threads, also when the test fails.
+/// Stops the background threads, even if the test fails.
 struct StopOnDrop<'a>(&'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
@@ -88,33 +88,34 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     let plan = Plan::from_environment();
     let (mut bed, _) = Testbed::running(&[]);
     let endpoints = NODES.map(|node| bed[node].endpoint().clone());
-    let servers = endpoints.each_ref().map(|of| format!("{}:{HTTP_PORT}", of.ip())).join(",");
+    let servers = endpoints.each_ref().map(|item| format!("{}:{HTTP_PORT}", item.ip())).join(",");
     let (_providers, services) = start_providers(&plan, &servers);
     wait_all_listed(&endpoints, &services);
     let mut subscribers = SDKS.map(|sdk| subscribe(sdk, &servers, &services));
 
-    let (is_over, began) = (AtomicBool::new(false), Instant::now());
+    let (should_stop, started_at) = (AtomicBool::new(false), Instant::now());
     let (mut losses, acknowledged) = thread::scope(|scope| {
-        let stop = StopOnDrop(&is_over);
-        let watchers =
-            endpoints.each_ref().map(|of| scope.spawn(|| watch(of, &services, began, &is_over)));
-        let writer = scope.spawn(|| write(&endpoints, &is_over));
+        let stop = StopOnDrop(&should_stop);
+        let watchers = endpoints
+            .each_ref()
+            .map(|item| scope.spawn(|| watch(item, &services, started_at, &should_stop)));
+        let writer = scope.spawn(|| write(&endpoints, &should_stop));
         let cpus = thread::available_parallelism().expect("the number of CPUs").get();
         for _ in 0..plan.busy_threads * cpus {
             scope.spawn(|| {
-                while !is_over.load(Ordering::Relaxed) {
+                while !should_stop.load(Ordering::Relaxed) {
                     std::hint::spin_loop();
                 }
             });
         }
-        disrupt(&mut bed, &plan, began);
+        disrupt(&mut bed, &plan, started_at);
         drop(stop);
         let losses = watchers.into_iter().flat_map(|watcher| watcher.join().expect("a watcher"));
         (losses.collect::<Vec<_>>(), writer.join().expect("the writer"))
     });
     for (sdk, subscriber) in SDKS.iter().zip(&mut subscribers) {
         for service in &services {
-            let empty = subscriber.take_pushes(service).into_iter().filter(|of| of.is_empty());
+            let empty = subscriber.take_pushes(service).into_iter().filter(|item| item.is_empty());
             losses.extend(empty.map(|_| format!("the {sdk} subscriber lost {service}")));
         }
     }
@@ -127,12 +128,12 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     println!("{} services stayed listed; {} writes were kept", services.len(), acknowledged.len());
 }
 
-fn disrupt(bed: &mut Testbed, plan: &Plan, began: Instant) {
+fn disrupt(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
     let pause = |period| throughout(period, || {});
     let report = |bed: &Testbed, what: &str| {
         let series = "nacre_connections{module=\"naming\"}";
         let clients = NODES.map(|node| bed[node].endpoint().metric(series).unwrap_or_default());
-        println!("{:.1?}: {what}; naming clients {clients:?}", began.elapsed());
+        println!("{:.1?}: {what}; naming clients {clients:?}", started_at.elapsed());
     };
     for node in NODES.into_iter().cycle().take(plan.restarts) {
         report(bed, &format!("restarting node {node}"));
@@ -159,7 +160,7 @@ fn start(sdk: &str, servers: &str) -> SdkDriver {
     SdkDriver::start_with(sdk, &[("no_proxy".to_owned(), hosts)])
 }
 
-fn own_instance() -> Instance {
+fn provider_instance() -> Instance {
     Instance::new(1, "live")
 }
 
@@ -172,7 +173,7 @@ fn start_providers(plan: &Plan, servers: &str) -> (Vec<SdkDriver>, Vec<String>) 
             let service = format!("{sdk}-{number}");
             driver.call_ok("connect", json!({"server": servers}));
             // An SDK may return from its constructor before it is connected.
-            wait_for("a registration", || driver.try_register(&service, &own_instance()));
+            wait_for("a registration", || driver.try_register(&service, &provider_instance()));
             services.push(service);
         }
         drivers.push(driver);
@@ -185,13 +186,14 @@ fn subscribe(sdk: &str, servers: &str, services: &[String]) -> SdkDriver {
     driver.call_ok("connect", json!({"server": servers}));
     for service in services {
         driver.subscribe(service);
-        driver.query_until(service, &set(&[&own_instance()]));
+        driver.query_until(service, &set(&[&provider_instance()]));
     }
     driver
 }
 
 fn wait_all_listed(endpoints: &[Endpoint], services: &[String]) {
-    for (endpoint, service) in endpoints.iter().flat_map(|of| services.iter().map(move |s| (of, s)))
+    for (endpoint, service) in
+        endpoints.iter().flat_map(|node| services.iter().map(move |s| (node, s)))
     {
         let what = format!("{} to list {service}", endpoint.ip());
         wait_until(&what, || endpoint.instances(&format!("{GROUP}@@{service}")) == Ok(1));
@@ -203,14 +205,14 @@ fn wait_all_listed(endpoints: &[Endpoint], services: &[String]) {
 fn watch(
     node: &Endpoint,
     services: &[String],
-    began: Instant,
-    is_over: &AtomicBool,
+    started_at: Instant,
+    should_stop: &AtomicBool,
 ) -> Vec<String> {
     let mut losses = Vec::new();
-    let mut lose = |service: &str| {
-        losses.push(format!("{:.1?}: {} lost {service}", began.elapsed(), node.ip()));
+    let mut record_loss = |service: &str| {
+        losses.push(format!("{:.1?}: {} lost {service}", started_at.elapsed(), node.ip()));
     };
-    while !is_over.load(Ordering::Relaxed) {
+    while !should_stop.load(Ordering::Relaxed) {
         thread::sleep(POLL_INTERVAL);
         let Ok(mut client) = Client::connect(node.grpc(), Profile::default()) else { continue };
         client.set_call_timeout(DEADLINE);
@@ -218,10 +220,10 @@ fn watch(
             let name = ServiceName { group: GROUP.into(), ..ServiceName::public(service) };
             let Ok(list) = client.subscribe(&name, "") else { break };
             if !list.hosts.iter().any(|host| host.healthy) {
-                lose(service);
+                record_loss(service);
             }
         }
-        while !is_over.load(Ordering::Relaxed) && !client.is_closed() {
+        while !should_stop.load(Ordering::Relaxed) && !client.is_closed() {
             let Ok(push) = client.next_push(POLL_INTERVAL) else { continue };
             if push.kind == "ConnectResetRequest" {
                 break;
@@ -229,7 +231,7 @@ fn watch(
             let body: Value = serde_json::from_slice(&push.body).expect("JSON");
             let Some(hosts) = body["serviceInfo"]["hosts"].as_array() else { continue };
             if !hosts.iter().any(|host| host["healthy"] == true) {
-                lose(body["serviceInfo"]["name"].as_str().unwrap_or_default());
+                record_loss(body["serviceInfo"]["name"].as_str().unwrap_or_default());
             }
         }
     }
@@ -237,10 +239,10 @@ fn watch(
 }
 
 /// Publishes new configs through each node in turn. Returns the data ids of those acknowledged.
-fn write(endpoints: &[Endpoint], is_over: &AtomicBool) -> Vec<String> {
+fn write(endpoints: &[Endpoint], should_stop: &AtomicBool) -> Vec<String> {
     let mut acknowledged = Vec::new();
     for (number, endpoint) in endpoints.iter().cycle().enumerate() {
-        if is_over.load(Ordering::Relaxed) {
+        if should_stop.load(Ordering::Relaxed) {
             break;
         }
         let data_id = format!("write-{number}");

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::sdk::judge::{GROUP, SdkDriver, prepared};
+use crate::sdk::judge::{GROUP, SdkDriver, driver_dir};
 use nacre_testkit::http::send;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::{Directory, Server};
@@ -16,22 +16,22 @@ const SECRET: &str = "password: \"größer 你 \u{1F600}\"\n";
 
 /// Compiles the plugin and registers it as Java's service loader expects it.
 fn plugin() -> Directory {
-    let made = Directory::new("encryption-plugin");
-    let services = made.path().join("META-INF/services");
+    let directory = Directory::new("encryption-plugin");
+    let services = directory.path().join("META-INF/services");
     fs::create_dir_all(&services).expect("make a directory");
     let name = "com.alibaba.nacos.plugin.encryption.spi.EncryptionPluginService";
     fs::write(services.join(name), "Aes\n").expect("register the plugin");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let compiled = Command::new("javac")
         .args(["--release", "11", "-Xlint:all,-processing", "-cp"])
-        .arg(prepared(SDK).join("lib/*"))
+        .arg(driver_dir(SDK).join("lib/*"))
         .arg("-d")
-        .arg(made.path())
+        .arg(directory.path())
         .arg(root.join("tests/sdk/plugin/Aes.java"))
         .output()
         .expect("run javac");
     assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
-    made
+    directory
 }
 
 /// Sends a request for the config and returns the response body.
@@ -46,25 +46,25 @@ fn encrypted_configs_round_trip_between_http_and_java() {
         return;
     }
     let (server, plugin) = (Server::start(), plugin());
-    let mut with = SdkDriver::connect_config_with_plugin(SDK, &server, plugin.path());
-    let mut without = SdkDriver::connect_config(SDK, &server);
+    let mut with_plugin = SdkDriver::connect_config_with_plugin(SDK, &server, plugin.path());
+    let mut without_plugin = SdkDriver::connect_config(SDK, &server);
 
-    with.listen(DATA_ID);
+    with_plugin.listen(DATA_ID);
     let escaped: String = SECRET.bytes().map(|byte| format!("%{byte:02X}")).collect();
     assert_eq!(over_http(&server, "POST", &format!("&content={escaped}")), "true");
-    with.wait_content(DATA_ID, Some(SECRET));
-    assert_eq!(with.get(DATA_ID).as_deref(), Some(SECRET));
-    let stored = without.get(DATA_ID).expect("the stored text");
+    with_plugin.wait_content(DATA_ID, Some(SECRET));
+    assert_eq!(with_plugin.get(DATA_ID).as_deref(), Some(SECRET));
+    let stored = without_plugin.get(DATA_ID).expect("the stored text");
     assert!(stored.bytes().all(|byte| byte.is_ascii_hexdigit()), "{stored}");
 
     let other = format!("{SECRET}# by Java\n");
-    with.publish(DATA_ID, &other);
+    with_plugin.publish(DATA_ID, &other);
     assert_eq!(over_http(&server, "GET", ""), other);
-    assert_ne!(without.get(DATA_ID).as_deref(), Some(&*other), "it is stored encrypted");
+    assert_ne!(without_plugin.get(DATA_ID).as_deref(), Some(&*other), "it is stored encrypted");
 
     // A client without the plugin writes and reads plaintext, as with a Nacos server without one.
-    without.publish(DATA_ID, SECRET);
-    assert_eq!(without.get(DATA_ID).as_deref(), Some(SECRET));
+    without_plugin.publish(DATA_ID, SECRET);
+    assert_eq!(without_plugin.get(DATA_ID).as_deref(), Some(SECRET));
     assert_eq!(over_http(&server, "GET", ""), SECRET);
-    assert_eq!(with.get(DATA_ID).as_deref(), Some(SECRET));
+    assert_eq!(with_plugin.get(DATA_ID).as_deref(), Some(SECRET));
 }

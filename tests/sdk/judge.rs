@@ -40,9 +40,9 @@ pub type Instances = BTreeSet<Instance>;
 
 impl Instance {
     /// An instance in the network reserved for documentation, with one metadata value.
-    pub fn new(last: u8, word: &str) -> Self {
+    pub fn new(last_octet: u8, word: &str) -> Self {
         let metadata = BTreeMap::from([("word".to_owned(), word.to_owned())]);
-        Self { ip: format!("192.0.2.{last}"), port: 8000, metadata }
+        Self { ip: format!("192.0.2.{last_octet}"), port: 8000, metadata }
     }
 
     /// An instance on this host, at a port that a test may open.
@@ -50,12 +50,10 @@ impl Instance {
         Self { ip: "127.0.0.1".to_owned(), port: port.into(), ..Self::new(0, "here") }
     }
 
-    /// Adds or replaces a metadata value.
     pub fn insert(&mut self, key: &str, value: &str) {
         self.metadata.insert(key.to_owned(), value.to_owned());
     }
 
-    /// Removes a metadata value.
     pub fn remove(&mut self, key: &str) {
         self.metadata.remove(key);
     }
@@ -75,7 +73,6 @@ impl Instance {
     }
 }
 
-/// The set of these instances.
 pub fn set(instances: &[&Instance]) -> Instances {
     instances.iter().map(|instance| (*instance).clone()).collect()
 }
@@ -95,7 +92,7 @@ pub fn is_rust(sdk: &str) -> bool {
 }
 
 /// The directory of an SDK's built driver.
-pub fn prepared(sdk: &str) -> PathBuf {
+pub fn driver_dir(sdk: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk)
 }
 
@@ -132,24 +129,22 @@ impl SdkDriver {
         self.call_ok("connect", login);
     }
 
-    /// Starts the SDK's process without connecting it.
     pub fn start(sdk: &str) -> Self {
         Self::start_with(sdk, &[])
     }
 
-    /// Starts the SDK's process with extra environment variables, without connecting it.
     pub fn start_with(sdk: &str, environment: &[(String, String)]) -> Self {
-        Self::launch(sdk, Command::new(prepared(sdk).join("run")), environment)
+        Self::launch(sdk, Command::new(driver_dir(sdk).join("run")), environment)
     }
 
-    /// Starts a Java SDK with further classes, which its service loader may find.
+    /// Starts a Java SDK with extra classes for its service loader.
     pub fn start_with_classes(sdk: &str, classes: &Path) -> Self {
-        let (classes, own) = (classes.display(), prepared(sdk));
-        let own = own.display();
+        let (classes, sdk_dir) = (classes.display(), driver_dir(sdk));
+        let sdk_dir = sdk_dir.display();
         let mut java = Command::new("java");
         java.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Duser.home=."]);
         java.args(["-DJM.SNAPSHOT.PATH=.", "-DJM.LOG.PATH=./log", "-cp"]);
-        java.arg(format!("{classes}:{own}/classes:{own}/lib/*")).arg("Judge");
+        java.arg(format!("{classes}:{sdk_dir}/classes:{sdk_dir}/lib/*")).arg("Judge");
         Self::launch(sdk, java, &[])
     }
 
@@ -173,7 +168,6 @@ impl SdkDriver {
         Self { sdk: sdk.to_owned(), child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
     }
 
-    /// Executes `op` and returns the SDK's result.
     pub fn call(&mut self, op: &str, mut request: Value) -> Result<Value, String> {
         let id = self.next_id;
         self.next_id += 1;
@@ -198,7 +192,6 @@ impl SdkDriver {
         }
     }
 
-    /// Executes `op`, which must succeed.
     pub fn call_ok(&mut self, op: &str, request: Value) -> Value {
         let request_text = request.to_string();
         self.call(op, request).unwrap_or_else(|error| {
@@ -247,7 +240,6 @@ impl SdkDriver {
         self.call_ok("unsubscribe", service_request(service));
     }
 
-    /// The instances that the SDK finds now.
     pub fn query(&mut self, service: &str) -> Instances {
         hosts(&self.call_ok("query", service_request(service)))
     }
@@ -261,14 +253,14 @@ impl SdkDriver {
     pub fn query_until(&mut self, service: &str, expected: &Instances) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let found = self.call("query", service_request(service)).map(|found| hosts(&found));
-            if found.as_ref() == Ok(expected) {
+            let result = self.call("query", service_request(service)).map(|result| hosts(&result));
+            if result.as_ref() == Ok(expected) {
                 return;
             }
             let (sdk, stderr) = (&self.sdk, self.stderr());
             assert!(
                 Instant::now() < deadline,
-                "{sdk} looks for {expected:?} in {service}, last found {found:?}\n{stderr}"
+                "{sdk} looks for {expected:?} in {service}, last found {result:?}\n{stderr}"
             );
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -347,7 +339,7 @@ impl SdkDriver {
         }
     }
 
-    /// The lists that the listener of `service` got and no test has read yet; does not wait.
+    /// Takes the unread lists that the listener of `service` has received. Does not block.
     pub fn take_pushes(&mut self, service: &str) -> Vec<Instances> {
         self.pushes.extend(self.lines.try_iter());
         let (matching, others) = self.pushes.drain(..).partition(|push| is_push_of(service, push));

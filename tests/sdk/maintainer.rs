@@ -12,7 +12,6 @@ use nacre_testkit::server::{Directory, Server};
 /// The time limit of a run in seconds, for `timeout`. A run needs only a few unless it hangs.
 const SECONDS_MAX: &str = "120";
 
-/// Calls every method and checks its result.
 pub fn every_method_works(sdk: &str) {
     let server = Server::start();
     let service = ServiceName::public("judged");

@@ -73,7 +73,7 @@ fn connect(server: &Server) -> Client {
     Client::connect(server.grpc_address(), Profile::default()).expect("connect")
 }
 
-/// Publishes the properties of Seata's server and clients. `more` are further lines.
+/// Publishes the properties of Seata's server and clients. `more` holds extra lines.
 fn publish_seata_config(server: &Server, more: &str) {
     let content = format!("service.vgroupMapping.judge_group=default\n{more}\n");
     let body = json!({"dataId": "seata.properties", "group": "SEATA_GROUP", "content": content});

@@ -15,7 +15,7 @@ const CALLS: u64 = 200;
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 const CALL_US_P50_MAX: u64 = 1_000;
 
-/// A registered instance is found by another client at once; a deregistered one is gone.
+/// Another client finds a registered instance immediately, and no longer finds a deregistered one.
 pub fn registers_and_is_found(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -47,7 +47,6 @@ pub fn registers_and_is_found(sdk: &str) {
     consumer.query_until("orders", &Instances::new());
 }
 
-/// A batch is found completely, and the next batch replaces it.
 pub fn registers_a_batch_and_replaces_it(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -104,24 +103,24 @@ pub fn queries_right_after_subscribe(sdk: &str) {
 pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
-    let mut leaver = SdkDriver::connect(sdk, &server);
+    let mut unsubscriber = SdkDriver::connect(sdk, &server);
     let (first, second) = (Instance::new(1, "first"), Instance::new(1, "second"));
 
-    leaver.subscribe("orders");
+    unsubscriber.subscribe("orders");
     provider.subscribe("orders");
     provider.register("orders", &first);
-    leaver.wait_push("orders", &set(&[&first]));
-    leaver.unsubscribe("orders");
-    leaver.take_pushes("orders");
+    unsubscriber.wait_push("orders", &set(&[&first]));
+    unsubscriber.unsubscribe("orders");
+    unsubscriber.take_pushes("orders");
 
     // A connection keeps the order of pushes: once the push of a second service has arrived, an
     // earlier one of `orders` would have arrived as well.
-    leaver.subscribe("fence");
+    unsubscriber.subscribe("fence");
     provider.register("orders", &second);
     provider.wait_push("orders", &set(&[&second]));
     provider.register("fence", &first);
-    leaver.wait_push("fence", &set(&[&first]));
-    let pushes = leaver.take_pushes("orders");
+    unsubscriber.wait_push("fence", &set(&[&first]));
+    let pushes = unsubscriber.take_pushes("orders");
     assert!(pushes.is_empty(), "told after it unsubscribed: {pushes:?}");
 }
 
@@ -139,7 +138,7 @@ pub fn is_removed_on_disconnect(sdk: &str) {
     consumer.wait_push("orders", &Instances::new());
 }
 
-/// After the server was killed and started again at once, the SDK restores its registrations and
+/// After a kill and an immediate restart of the server, the SDK restores its registrations and
 /// subscriptions by itself.
 pub fn redoes_after_restart(sdk: &str) {
     redoes(sdk, |_| ());
@@ -169,17 +168,17 @@ fn redoes(sdk: &str, while_down: fn(&mut SdkDriver)) {
     while_down(&mut survivor);
     server.start_again();
 
-    // A new client, which has nothing in any cache.
-    let mut witness = SdkDriver::connect(sdk, &server);
-    witness.query_until("orders", &set(&[&single]));
-    witness.query_until("payments", &batch);
-    witness.register("orders", &newcomer);
+    // A new client, with an empty cache.
+    let mut new_client = SdkDriver::connect(sdk, &server);
+    new_client.query_until("orders", &set(&[&single]));
+    new_client.query_until("payments", &batch);
+    new_client.register("orders", &newcomer);
     survivor.wait_push("orders", &set(&[&single, &newcomer]));
 }
 
-/// The Rust SDK writes headers and body of a call separately and leaves Nagle's algorithm on:
-/// unless the server acknowledges at once, every call waits 40 ms for a delayed acknowledgement.
-/// Such a delay would be in every round, while other tests may slow down single rounds.
+/// The Rust SDK writes a call's headers and body separately and leaves Nagle's algorithm on: unless
+/// the server sends an immediate ACK, every call waits 40 ms for a delayed one. That would affect
+/// every round, whereas other tests slow down only some.
 pub fn calls_within_a_millisecond(sdk: &str) {
     let server = Server::start();
     let mut caller = SdkDriver::connect(sdk, &server);

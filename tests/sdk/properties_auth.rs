@@ -9,16 +9,16 @@ use nacre_testkit::http::{self, metric, send, send_ok};
 use nacre_testkit::server::Server;
 
 /// Lifetime of tokens that must expire during the test, in seconds.
-const SHORT_S: u32 = 2;
+const SHORT_TTL_S: u32 = 2;
 /// Lifetime of tokens that an SDK renews during the test, in seconds.
-const RENEWED_S: u32 = 20;
+const RENEWED_TTL_S: u32 = 20;
 /// Lifetime of tokens that must not expire, in seconds.
-const LONG_S: u32 = 18_000;
+const LONG_TTL_S: u32 = 18_000;
 /// The retry interval. More frequent logins would be throttled as password guessing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Java checks every 5 s whether to log in again, Rust every 30 s. After a rejection Java waits 60
 /// s.
-const RECOVERS_WITHIN: Duration = Duration::from_secs(100);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(100);
 
 const NAME: &str = "judge";
 const PASSWORD: &str = "the-judges-own";
@@ -28,7 +28,7 @@ const PERMISSION: &str = "role=worker&resource=public:*:*&action=rw";
 /// server with short-lived tokens, its password is changed and its token expires. Once the password
 /// is valid again, the SDK recovers by itself.
 pub fn logs_in_is_denied_and_recovers(sdk: &str) {
-    let auth = AuthServer::start(LONG_S);
+    let auth = AuthServer::start(LONG_TTL_S);
     let mut driver = SdkDriver::connect_as(sdk, &auth.server, NAME, PASSWORD);
     let instance = Instance::new(1, "guarded");
     let denied = driver.try_register("orders", &instance);
@@ -38,7 +38,7 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
     driver.try_register("orders", &instance).expect("a right counts at once");
     assert!(auth.has_instances("orders"));
 
-    let auth = AuthServer::start(SHORT_S);
+    let auth = AuthServer::start(SHORT_TTL_S);
     auth.request_ok("POST", "permission", PERMISSION);
     driver.join(&auth.server, NAME, PASSWORD);
     until(sdk, "works with its right", || driver.try_register("orders", &instance).is_ok());
@@ -65,7 +65,7 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
 /// The SDK's password is set again, which revokes its token and closes its connection. After its
 /// next login it registers and subscribes again by itself.
 pub fn recovers_from_a_revocation(sdk: &str) {
-    let auth = AuthServer::start(RENEWED_S);
+    let auth = AuthServer::start(RENEWED_TTL_S);
     auth.request_ok("POST", "permission", PERMISSION);
     let mut driver = SdkDriver::connect_as(sdk, &auth.server, NAME, PASSWORD);
     driver.register("orders", &Instance::new(1, "guarded"));
@@ -77,11 +77,10 @@ pub fn recovers_from_a_revocation(sdk: &str) {
     until(sdk, "subscribes again", || auth.metric("nacre_subscribers") > 0.0);
 }
 
-/// Polls until an SDK has reached a state.
 pub fn until(sdk: &str, what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + RECOVERS_WITHIN;
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
     while !holds() {
-        assert!(Instant::now() < deadline, "{sdk} {what}: not within {RECOVERS_WITHIN:?}");
+        assert!(Instant::now() < deadline, "{sdk} {what}: not within {RECOVERY_TIMEOUT:?}");
         std::thread::sleep(RETRY_INTERVAL);
     }
 }
@@ -104,7 +103,7 @@ impl AuthServer {
         auth
     }
 
-    /// One series of the metrics by its full name; 0 when it is not there.
+    /// The value of a series, named with its labels; 0 if absent.
     fn metric(&self, series: &str) -> f64 {
         metric(&self.server, series).unwrap_or_default()
     }
@@ -113,12 +112,11 @@ impl AuthServer {
         self.request_ok("PUT", "user", &format!("username={NAME}&newPassword={password}"));
     }
 
-    fn request_ok(&self, method: &str, what: &str, form: &str) {
-        let (status, text) = self.request(method, &format!("/nacos/v3/auth/{what}?{form}"));
-        assert_eq!(status, 200, "{method} {what}: {text}");
+    fn request_ok(&self, method: &str, resource: &str, form: &str) {
+        let (status, text) = self.request(method, &format!("/nacos/v3/auth/{resource}?{form}"));
+        assert_eq!(status, 200, "{method} {resource}: {text}");
     }
 
-    /// Whether the service has instances.
     fn has_instances(&self, service: &str) -> bool {
         let query = format!("serviceName={service}&groupName=JUDGED");
         let (status, text) = self.request("GET", &format!("/nacos/v1/ns/instance/list?{query}"));
@@ -127,8 +125,8 @@ impl AuthServer {
         list["hosts"].as_array().is_some_and(|hosts| !hosts.is_empty())
     }
 
-    /// One request as administrator: status and body. Logs in each time, since tokens expire so
-    /// soon.
+    /// Sends a request as the administrator and returns the status and body. Logs in each time,
+    /// because tokens are short-lived.
     fn request(&self, method: &str, target: &str) -> (u16, String) {
         const LOGIN: &str = "/nacos/v3/auth/user/login?username=nacos&password=mayor";
         let mut token = Value::Null;

@@ -1,4 +1,4 @@
-//! SDKs that know three nodes, each of which is killed in turn.
+//! SDKs configured with three nodes, each of which is killed in turn.
 
 use std::time::{Duration, Instant};
 

@@ -45,7 +45,7 @@ pub fn run_on(sdk: &str, mut server: Server) {
     clients.writer.publish("kept", "before the crash");
     clients.listener.wait_listen_idle();
     clients.listener.listen("kept");
-    until_listeners(&server, 2);
+    wait_for_listeners(&server, 2);
     clients.listener.wait_listen_idle();
 
     server.kill();
@@ -58,7 +58,7 @@ pub fn run_on(sdk: &str, mut server: Server) {
 
     assert_eq!(other_client(&server).get("kept").as_deref(), Some("before the crash"));
     clients.writer.get_until("kept", "before the crash");
-    until_listeners(&server, 2);
+    wait_for_listeners(&server, 2);
     clients.listener.wait_listen_idle();
     clients.writer.publish_with_retry("kept", "after the crash");
     clients.listener.wait_content("kept", Some("after the crash"));
@@ -92,16 +92,16 @@ impl Clients {
         assert_eq!(writer.get(data_id), None);
         listener.wait_listen_idle();
         listener.listen(data_id);
-        until_listeners(server, listeners);
+        wait_for_listeners(server, listeners);
 
-        until_idle(server, listener);
+        wait_until_idle(server, listener);
         writer.publish(data_id, "one");
         assert_eq!(writer.get(data_id).as_deref(), Some("one"));
         writer.assert_search_finds(data_id);
         if self.notifies_create_and_remove {
             listener.wait_content(data_id, Some("one"));
         }
-        until_idle(server, listener);
+        wait_until_idle(server, listener);
         assert!(writer.publish_cas(data_id, MD5_OF_ONE, "two"), "it is still what it was");
         listener.wait_content(data_id, Some("two"));
         assert!(!writer.publish_cas(data_id, MD5_OF_ONE, "three"), "it has changed since");
@@ -110,7 +110,7 @@ impl Clients {
         self.check_beta(server, data_id);
 
         let Self { writer, listener, .. } = self;
-        until_idle(server, listener);
+        wait_until_idle(server, listener);
         writer.remove(data_id);
         if self.notifies_create_and_remove {
             listener.wait_content(data_id, None);
@@ -125,13 +125,13 @@ impl Clients {
         let address = writer.address();
         assert_ne!(address, OTHER_IP);
 
-        until_idle(server, listener);
+        wait_until_idle(server, listener);
         other.publish_beta(writer, data_id, &address, "for you alone");
         listener.wait_content(data_id, Some("for you alone"));
         assert_eq!(writer.get(data_id).as_deref(), Some("for you alone"));
         assert_eq!(other.get(data_id).as_deref(), Some("two"));
 
-        until_idle(server, listener);
+        wait_until_idle(server, listener);
         other.publish_beta(writer, data_id, OTHER_IP, "for others");
         listener.wait_content(data_id, Some("two"));
         assert_eq!(writer.get(data_id).as_deref(), Some("two"));
@@ -167,52 +167,52 @@ pub fn watches_patterns(sdk: &str) {
 
 /// 3.x calls the default namespace `public`, 2.x leaves it empty: each is notified of the other's
 /// publish, also for a config that did not exist when both began to listen.
-pub fn accepts_both_default_namespace_names(three: &str) {
-    let two = "java-2.5.1";
-    if !has_sdk(two) {
+pub fn accepts_both_default_namespace_names(v3: &str) {
+    let v2 = "java-2.5.1";
+    if !has_sdk(v2) {
         return;
     }
     let server = Server::start();
-    let mut three = SdkDriver::connect_config(three, &server);
-    let mut two = SdkDriver::connect_config(two, &server);
-    three.listen("shared");
-    two.listen("shared");
-    until_listeners(&server, 2);
+    let mut v3 = SdkDriver::connect_config(v3, &server);
+    let mut v2 = SdkDriver::connect_config(v2, &server);
+    v3.listen("shared");
+    v2.listen("shared");
+    wait_for_listeners(&server, 2);
     for (writer, content) in [(true, "of the new"), (false, "of the old")] {
         if writer {
-            three.publish("shared", content)
+            v3.publish("shared", content)
         } else {
-            two.publish("shared", content)
+            v2.publish("shared", content)
         }
-        for reader in [&mut three, &mut two] {
+        for reader in [&mut v3, &mut v2] {
             reader.wait_content("shared", Some(content));
             assert_eq!(reader.get("shared").as_deref(), Some(content));
         }
     }
-    two.remove("shared");
-    three.wait_content("shared", None);
-    two.wait_content("shared", None);
-    two.publish("shared", "again");
-    three.wait_content("shared", Some("again"));
+    v2.remove("shared");
+    v3.wait_content("shared", None);
+    v2.wait_content("shared", None);
+    v2.publish("shared", "again");
+    v3.wait_content("shared", Some("again"));
 }
 
 /// Waits until the server has this many listeners: SDKs send their listens with a delay, Go up to 5
 /// s late.
-fn until_listeners(server: &Server, expected: u64) {
+fn wait_for_listeners(server: &Server, expected: u64) {
     let deadline = Instant::now() + LISTEN_TIMEOUT;
     loop {
-        let found = metric(server, "nacre_config_listeners");
-        if found == Some(expected as f64) {
+        let actual = metric(server, "nacre_config_listeners");
+        if actual == Some(expected as f64) {
             return;
         }
-        assert!(Instant::now() < deadline, "{found:?}, wanted {expected}");
+        assert!(Instant::now() < deadline, "{actual:?}, wanted {expected}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
 /// Waits until no SDK has sent a listen request for a while, which covers notifications that are
 /// still in transit, and until the listener has processed its last response.
-fn until_idle(server: &Server, listener: &mut SdkDriver) {
+fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
     const QUIET_PERIOD: Duration = Duration::from_millis(400);
     let listens = || metric(server, "nacre_config_listens_total").expect("the counter");
     let deadline = Instant::now() + LISTEN_TIMEOUT;
@@ -248,11 +248,11 @@ impl OtherClient {
 
     fn get(&self, data_id: &str) -> Option<String> {
         let body = json!({"dataId": data_id, "group": GROUP, "tenant": ""});
-        let found = self.call("ConfigQueryRequest", &body);
-        match found["errorCode"].as_i64() {
-            Some(0) => Some(found["content"].as_str().expect("content").to_owned()),
+        let response = self.call("ConfigQueryRequest", &body);
+        match response["errorCode"].as_i64() {
+            Some(0) => Some(response["content"].as_str().expect("content").to_owned()),
             Some(300) => None,
-            _ => panic!("{found}"),
+            _ => panic!("{response}"),
         }
     }
 

@@ -18,7 +18,7 @@ const UNHEALTHY_AFTER: Duration = Duration::from_secs(15);
 const REMOVED_AFTER: Duration = Duration::from_secs(30);
 const TOLERANCE: Duration = Duration::from_secs(14);
 
-/// A registered instance is found by another client at once; a deregistered one is gone.
+/// Another client finds a registered instance immediately, and no longer finds a deregistered one.
 pub fn registers_and_is_found(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -34,7 +34,6 @@ pub fn registers_and_is_found(sdk: &str) {
     consumer.query_until("orders", &set(&[&second]));
 }
 
-/// A listener gets the new list when an instance is added, changed and removed.
 pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -73,7 +72,7 @@ pub fn is_notified_by_datagram(sdk: &str) {
     }
 }
 
-/// Heartbeats keep an instance for longer than it would exist without them, healthy all the time.
+/// Heartbeats keep an instance healthy beyond its expiry timeout.
 pub fn stays_healthy_with_heartbeats(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -136,12 +135,12 @@ pub fn config_operations_work(sdk: &str) {
     assert_eq!(writer.get("lived").as_deref(), Some("one \u{e9}\n"));
     writer.assert_search_finds("lived");
     listener.listen("lived");
-    until_held(&server);
+    wait_for_long_poll(&server);
     writer.publish("lived", "two");
     listener.wait_content("lived", Some("two"));
     assert_eq!(listener.get("lived").as_deref(), Some("two"));
 
-    until_held(&server);
+    wait_for_long_poll(&server);
     let mut body = json!({"dataId": "lived", "group": GROUP, "tenant": ""});
     let call = |kind: &str, body: &Value| {
         let response = other.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
@@ -152,18 +151,17 @@ pub fn config_operations_work(sdk: &str) {
     assert_eq!(call("ConfigPublishRequest", &body)["resultCode"], 200);
     listener.wait_content("lived", Some("three"));
 
-    until_held(&server);
+    wait_for_long_poll(&server);
     writer.remove("lived");
     listener.wait_content("lived", None);
     assert_eq!(writer.get("lived"), None);
     assert_eq!(call("ConfigQueryRequest", &body)["errorCode"], 300);
 }
 
-/// Waits until the server holds the listener's poll.
-fn until_held(server: &Server) {
+fn wait_for_long_poll(server: &Server) {
     let deadline = Instant::now() + nacre_testkit::wait::WAIT;
-    let held = || metric(server, "nacre_config_long_polls") == Some(1.0);
-    while !held() {
+    let is_pending = || metric(server, "nacre_config_long_polls") == Some(1.0);
+    while !is_pending() {
         assert!(Instant::now() < deadline, "nobody polls");
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -178,7 +176,7 @@ pub fn redoes_after_restart(sdk: &str) {
     survivor.register("orders", &instance);
     server.kill();
     server.start_again();
-    // A new client, which has nothing in any cache.
-    let mut witness = SdkDriver::connect(sdk, &server);
-    witness.query_until("orders", &set(&[&instance]));
+    // A new client, with an empty cache.
+    let mut new_client = SdkDriver::connect(sdk, &server);
+    new_client.query_until("orders", &set(&[&instance]));
 }

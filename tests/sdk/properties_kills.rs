@@ -16,7 +16,7 @@ use nacre_testkit::server::Server;
 const KILLS: u32 = 2;
 /// Longest time from the server being ready to the last failed call: SDKs must have reconnected by
 /// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
-const RECONNECTS_WITHIN: Duration = nacre_testkit::wait::WAIT;
+const RECONNECT_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 /// A client without a failed call for this long counts as connected.
 const STABLE_PERIOD: Duration = Duration::from_secs(2);
 /// Between two rounds of calls. Go's client reads a config at most five times a second.
@@ -37,11 +37,11 @@ pub fn survives_server_kills(sdk: &str) {
     listener.listen("shared");
     for kill in 1..=kills {
         let mut newcomer = SdkDriver::start(sdk);
-        let (at_work, begun) = channel();
+        let (started_tx, started_rx) = channel();
         let ready = OnceLock::new();
-        let (failed_for, made_after) = thread::scope(|scope| {
-            let work = scope.spawn(|| work(&mut worker, at_work, &ready));
-            begun.recv().expect("the worker's first calls succeed");
+        let (failed_for, connected_after) = thread::scope(|scope| {
+            let work = scope.spawn(|| work(&mut worker, started_tx, &ready));
+            started_rx.recv().expect("the worker's first calls succeed");
             server.kill();
             let address = server.address();
             let newcomer = scope.spawn(|| connect_during_startup(&mut newcomer, address, &ready));
@@ -54,14 +54,14 @@ pub fn survives_server_kills(sdk: &str) {
         worker.register("orders", &instance);
         listener.wait_push("orders", &set(&[&instance]));
         worker.publish("shared", &word);
-        // Rust checks only every 60 s what to listen to: `properties_config` waits for that.
+        // Rust resends its listeners only every 60 s; `properties_config` covers that.
         if !is_rust(sdk) {
             listener.wait_content("shared", Some(&word));
         }
-        let told_after = ready.get().expect("set above").elapsed();
+        let notified_after = ready.get().expect("set above").elapsed();
         eprintln!(
             "{sdk}, kill {kill} of {kills}: ready, then calls failed for {failed_for:.1?}, a new \
-             client worked after {made_after:.1?}, the subscriber was told after {told_after:.1?}"
+             client worked after {connected_after:.1?}, the subscriber was told after {notified_after:.1?}"
         );
     }
 }
@@ -75,7 +75,7 @@ fn connect(sdk: &str, server: &Server) -> SdkDriver {
 
 /// Makes calls until none has failed for a while since the server was ready. Returns for how long
 /// calls failed after it was ready.
-fn work(worker: &mut SdkDriver, at_work: Sender<()>, ready: &OnceLock<Instant>) -> Duration {
+fn work(worker: &mut SdkDriver, started_tx: Sender<()>, ready: &OnceLock<Instant>) -> Duration {
     let mut failed_for = Duration::ZERO;
     let mut last_failure = None;
     for number in 0.. {
@@ -87,13 +87,14 @@ fn work(worker: &mut SdkDriver, at_work: Sender<()>, ready: &OnceLock<Instant>) 
             last_failure = Some(Instant::now());
             let Some(ready) = ready.get() else { continue };
             failed_for = ready.elapsed();
-            assert!(failed_for < RECONNECTS_WITHIN, "{op} fails after {failed_for:?}: {outcome:?}");
+            assert!(failed_for < RECONNECT_TIMEOUT, "{op} fails after {failed_for:?}: {outcome:?}");
         }
         if number == 0 && last_failure.is_none() {
-            at_work.send(()).expect("the test waits for it");
+            started_tx.send(()).expect("the test waits for it");
         }
-        let calm_since = ready.get().map(|ready| last_failure.map_or(*ready, |at| at.max(*ready)));
-        if calm_since.is_some_and(|since| since.elapsed() >= STABLE_PERIOD) {
+        let stable_since =
+            ready.get().map(|ready| last_failure.map_or(*ready, |at| at.max(*ready)));
+        if stable_since.is_some_and(|since| since.elapsed() >= STABLE_PERIOD) {
             return failed_for;
         }
         thread::sleep(PAUSE);
@@ -135,7 +136,7 @@ fn connect_during_startup(
     for (op, request) in [("connect", json!({"server": server})), ("register", instance)] {
         while let Err(reason) = newcomer.call(op, request.clone()) {
             let waited = ready.get().map(Instant::elapsed).unwrap_or_default();
-            assert!(waited < RECONNECTS_WITHIN, "{op} fails after {waited:?}: {reason}");
+            assert!(waited < RECONNECT_TIMEOUT, "{op} fails after {waited:?}: {reason}");
             thread::sleep(PAUSE);
         }
     }

@@ -8,7 +8,7 @@ use nacre_testkit::http::send_ok;
 use nacre_testkit::port::Port;
 use nacre_testkit::server::Server;
 
-/// The service of the tests below, as v1 names it.
+/// The service under test, as a v1 query parameter.
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
 /// Other clients see the instances, also without their client and after a crash, until they are
@@ -59,8 +59,8 @@ pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
 /// and never removed; it is kept over a crash of the server.
 pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     let mut server = Server::start();
-    switch(&server, "healthCheckTimes", "1");
-    check_quickly(&server);
+    set_switch(&server, "healthCheckTimes", "1");
+    shorten_check_interval(&server);
     let mut port = Port::closed();
     let instance = Instance::local(port.number());
     let mut driver = SdkDriver::connect(sdk, &server);
@@ -79,22 +79,23 @@ pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     assert_eq!(witness.select("orders"), set(&[&instance]));
 }
 
-/// HTTP checks: an instance is unhealthy after enough wrong statuses in a row, and healthy after as
-/// many right ones.
+/// HTTP checks: an instance becomes unhealthy after enough consecutive failures, and healthy after
+/// as many successes.
 pub fn http_checks_change_health_both_ways(sdk: &str) {
     let (peer, open) = (StatusServer::start(200), Port::open());
     let server = Server::start();
-    check_quickly(&server);
+    shorten_check_interval(&server);
     let mut driver = SdkDriver::connect(sdk, &server);
     driver.register_persistent("orders", &Instance::local(peer.port())).expect("the first");
-    // Setting a cluster by hand gives the service a threshold, and without a healthy instance all
-    // would be shown as healthy (`naming.md` 5.2): so another one stays healthy.
+    // Configuring a cluster gives the service a protection threshold, and without a healthy
+    // instance all would be reported as healthy (`naming.md` 5.2). So a second instance stays
+    // healthy.
     let open = open.number();
     let other = format!("{ORDERS}&ip=127.0.0.1&port={open}&clusterName=other&ephemeral=false");
     request_ok(&server, "POST", &format!("/v1/ns/instance?{other}"));
     let checker = "%7B%22type%22:%22HTTP%22,%22path%22:%22/up%22%7D";
-    let how = format!("checkPort=80&useInstancePort4Check=true&healthChecker={checker}");
-    request_ok(&server, "PUT", &format!("/v1/ns/cluster?{ORDERS}&clusterName=DEFAULT&{how}"));
+    let check = format!("checkPort=80&useInstancePort4Check=true&healthChecker={checker}");
+    request_ok(&server, "PUT", &format!("/v1/ns/cluster?{ORDERS}&clusterName=DEFAULT&{check}"));
     driver.subscribe("orders");
     driver.wait_health_of("orders", peer.port(), true);
     for (status, healthy) in [(500, false), (200, true)] {
@@ -125,19 +126,19 @@ pub fn metadata_written_later_overrides(sdk: &str) {
         let one = format!("{named}&ip=192.0.2.1&port=8000&ephemeral={}", !persistent);
         let write = |method: &str, path: &str| request_ok(&server, method, path);
         write("PUT", &format!("/v1/ns/instance?{one}&metadata=word=operator"));
-        let mut shown = Instance::new(1, "operator");
-        driver.wait_push(service, &set(&[&shown]));
+        let mut expected = Instance::new(1, "operator");
+        driver.wait_push(service, &set(&[&expected]));
         let batch = |version: &str| format!("/{version}/ns/instance/metadata/batch?{named}");
         write("PUT", &format!("{}&metadata=%7B%22first%22:%221%22%7D", batch("v1")));
-        shown.insert("first", "1");
-        driver.wait_push(service, &set(&[&shown]));
+        expected.insert("first", "1");
+        driver.wait_push(service, &set(&[&expected]));
         write("PUT", &format!("{}&metadata=%7B%22later%22:%222%22%7D", batch("v2")));
-        shown.insert("later", "2");
-        driver.wait_push(service, &set(&[&shown]));
+        expected.insert("later", "2");
+        driver.wait_push(service, &set(&[&expected]));
         register(&mut driver, "client again");
         write("DELETE", &format!("{}&metadata=%7B%22first%22:%22%22%7D", batch("v1")));
-        shown.remove("first");
-        driver.wait_push(service, &set(&[&shown]));
+        expected.remove("first");
+        driver.wait_push(service, &set(&[&expected]));
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=false&metadata=word=operator"));
         driver.wait_push(service, &Instances::new());
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=true&metadata=word=operator"));
@@ -146,18 +147,17 @@ pub fn metadata_written_later_overrides(sdk: &str) {
 }
 
 /// Sets the shortest check interval that the switches allow.
-fn check_quickly(server: &Server) {
-    for switched in ["tcpHealthParams", "httpHealthParams"] {
-        switch(server, switched, "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
+fn shorten_check_interval(server: &Server) {
+    for entry in ["tcpHealthParams", "httpHealthParams"] {
+        set_switch(server, entry, "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
     }
 }
 
-fn switch(server: &Server, entry: &str, value: &str) {
+fn set_switch(server: &Server, entry: &str, value: &str) {
     let path = format!("/v1/ns/operator/switches?entry={entry}&value={value}");
     request_ok(server, "PUT", &path);
 }
 
-/// One request below the context path, which must succeed.
 fn request_ok(server: &Server, method: &str, path: &str) {
     send_ok(server, method, &format!("/nacos{path}"));
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// Longest time until an SDK works again after a crash of the server.
-const RECONNECTS_WITHIN: Duration = Duration::from_secs(60);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enables TLS in each SDK: system properties for Java, whose paths need a `file:` prefix, and
 /// environment variables for Go.
@@ -19,15 +19,15 @@ fn environment(certificates: &Certificates) -> Vec<(String, String)> {
         ("certChainFile", certificates.path("client")),
         ("certPrivateKey", certificates.path("client-key")),
     ];
-    let of_java = settings.iter().map(|(name, value)| {
+    let java_options = settings.iter().map(|(name, value)| {
         let scheme = if value.starts_with('/') { "file:" } else { "" };
         format!("-Dnacos.remote.client.rpc.tls.{name}={scheme}{value}")
     });
-    let of_java = of_java.collect::<Vec<_>>().join(" ");
-    let of_go = settings
+    let java_options = java_options.collect::<Vec<_>>().join(" ");
+    let go_variables = settings
         .iter()
         .map(|(name, value)| (format!("nacos_remote_client_rpc_tls_{name}"), value.clone()));
-    of_go.chain([("JAVA_TOOL_OPTIONS".to_owned(), of_java)]).collect()
+    go_variables.chain([("JAVA_TOOL_OPTIONS".to_owned(), java_options)]).collect()
 }
 
 /// A client provides a service over TLS and a subscriber is notified, also after a server crash.
@@ -48,7 +48,7 @@ pub fn speaks_tls(sdk: &str) {
     server.start_again();
     consumer.query_until("orders", &set(&[&first]));
     // That list may be from before the crash, so the provider may not be connected yet.
-    let deadline = Instant::now() + RECONNECTS_WITHIN;
+    let deadline = Instant::now() + RECONNECT_TIMEOUT;
     while let Err(error) = provider.try_register("orders", &first) {
         assert!(Instant::now() < deadline, "{sdk} does not come back: {error}");
     }

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 const SDK: &str = "go-2.3.2";
 
-/// The time limit for the proxy to start.
 const START_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 
 /// A running proxy; killed when dropped.
@@ -19,7 +18,7 @@ struct Proxy {
     child: Child,
     /// The HTTP port for SDKs; their gRPC port is 1000 higher.
     port: u16,
-    /// For generated clients.
+    /// The port of the typed API.
     typed: u16,
     _home: Directory,
 }
@@ -35,7 +34,7 @@ impl Proxy {
         command: impl FnOnce(&str, &str) -> Command,
     ) -> Self {
         let (port, typed) = (free_port(), free_port());
-        let (node, own) =
+        let (node, listen) =
             (|port| format_address("10.0.0.5", port), |port| format_address("0.0.0.0", port));
         let root = env!("CARGO_MANIFEST_DIR");
         let text = fs::read_to_string(format!("{root}/tuning/proxies/{file}"));
@@ -43,9 +42,9 @@ impl Proxy {
         for (from, to) in [
             (node(8848), node(server.http_port())),
             (node(9848), node(server.grpc_address().port())),
-            (own(8848), own(port)),
-            (own(9848), own(port + 1000)),
-            (own(9080), own(typed)),
+            (listen(8848), listen(port)),
+            (listen(9848), listen(port + 1000)),
+            (listen(9080), listen(typed)),
         ] {
             assert!(text.contains(&from), "{file} has {from}");
             text = text.replace(&from, &to);
@@ -57,16 +56,15 @@ impl Proxy {
         let mut command = command(&file.to_string_lossy(), &home.path().to_string_lossy());
         let child = command.stdout(Stdio::null()).spawn().expect("run the proxy");
         let proxy = Self { child, port, typed, _home: home };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let is_open = |port: &u16| TcpStream::connect(("127.0.0.1", *port)).is_ok();
         while ![port, port + 1000, typed].iter().all(is_open) {
-            assert!(begun.elapsed() < START_TIMEOUT, "the proxy does not listen");
+            assert!(started_at.elapsed() < START_TIMEOUT, "the proxy does not listen");
             std::thread::sleep(Duration::from_millis(5));
         }
         proxy
     }
 
-    /// An SDK connected through the proxy.
     fn client(&self) -> SdkDriver {
         let mut driver = SdkDriver::start(SDK);
         driver.call_ok("connect", json!({"server": format!("127.0.0.1:{}", self.port)}));

@@ -22,7 +22,6 @@ const SKILL_FILE: &str = "SKILL.md";
 const TEXT_EXTENSIONS: [&str; 11] =
     ["", "conf", "go", "java", "js", "md", "proto", "py", "rs", "service", "toml"];
 
-/// The citable parts of one page.
 #[derive(Default)]
 struct Page {
     numbers: BTreeSet<String>,
@@ -51,8 +50,13 @@ impl Page {
 
 /// The anchor of a heading, as GitHub generates it.
 fn anchor(heading: &str) -> String {
-    let kept = |c: &char| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_');
-    heading.to_lowercase().chars().filter(kept).map(|c| if c == ' ' { '-' } else { c }).collect()
+    let is_allowed = |c: &char| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_');
+    heading
+        .to_lowercase()
+        .chars()
+        .filter(is_allowed)
+        .map(|c| if c == ' ' { '-' } else { c })
+        .collect()
 }
 
 /// Splits a leading section number from the rest of a text.
@@ -61,17 +65,18 @@ fn number(text: &str) -> Option<(&str, &str)> {
     let end = text.find(|c| !is_number(c)).unwrap_or(text.len());
     let number = text[..end].trim_end_matches('.');
     let rest = &text[number.len()..];
-    let is_whole = !number.is_empty() && !rest.starts_with(|c: char| c.is_alphanumeric());
-    is_whole.then_some((number, rest))
+    let is_complete = !number.is_empty() && !rest.starts_with(|c: char| c.is_alphanumeric());
+    is_complete.then_some((number, rest))
 }
 
 /// The leading section numbers of a text, such as ` 4, 6.2 and 8 to 10`.
 fn numbers(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut next = text.strip_prefix(' ').and_then(number);
-    while let Some((number_there, rest)) = next {
-        found.push(number_there);
-        let more = [", ", " and ", " to "].iter().find_map(|between| rest.strip_prefix(between));
+    while let Some((current, rest)) = next {
+        found.push(current);
+        let more =
+            [", ", " and ", " to "].iter().find_map(|separator| rest.strip_prefix(separator));
         next = more.and_then(number);
     }
     found
@@ -92,17 +97,17 @@ fn joined(path: &Path, text: &str) -> String {
 }
 
 /// Each page name in a text, with the text that follows it.
-fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
+fn citations(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.match_indices(".md").filter_map(|(at, ending)| {
         let (before, rest) = (&text[..at], &text[at + ending.len()..]);
         let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
         let start = before.trim_end_matches(is_name).len();
-        let goes_on = rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
+        let continues = rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
         let is_address = before[start..].starts_with("//");
         // Link targets are checked separately.
         let is_target = before[..start].ends_with("](");
         let name = &text[start..at + ending.len()];
-        let is_cited = start < at && !goes_on && !is_address && !is_target;
+        let is_cited = start < at && !continues && !is_address && !is_target;
         is_cited.then_some((name, rest.strip_prefix('`').unwrap_or(rest)))
     })
 }
@@ -163,12 +168,12 @@ fn find<'p>(
     name: &str,
     rest: &str,
 ) -> Option<&'p Page> {
-    let beside = normalize(&citing.parent().unwrap_or(Path::new("")).join(name));
+    let sibling = normalize(&citing.parent().unwrap_or(Path::new("")).join(name));
     let at = |path: &Path| pages.get(path);
     let is_document = |path: &&&Path| path.starts_with(PAGES) && path.ends_with(name);
-    let among = || pages.keys().find(is_document).and_then(|path| pages.get(path));
+    let in_docs = || pages.keys().find(is_document).and_then(|path| pages.get(path));
     let numbered = at(&Path::new(WIRE).join(name)).filter(|_| !numbers(rest).is_empty());
-    numbered.or_else(|| at(&beside)).or_else(|| at(Path::new(name))).or_else(among)
+    numbered.or_else(|| at(&sibling)).or_else(|| at(Path::new(name))).or_else(in_docs)
 }
 
 /// The sections and heading cited after a page's name that the page lacks.
@@ -184,7 +189,7 @@ fn missing(page: &Page, rest: &str) -> Vec<String> {
 fn cited_pages_and_sections_exist() {
     let texts = TextFiles::read();
     let pages = texts.pages();
-    let (mut broken, mut count) = (Vec::new(), 0);
+    let (mut violations, mut count) = (Vec::new(), 0);
     for (path, text) in &texts.0 {
         let text = joined(path, text);
         let own = pages.get(path.as_path()).filter(|_| path.starts_with(WIRE));
@@ -192,29 +197,29 @@ fn cited_pages_and_sections_exist() {
             text.split(word).skip(1).filter_map(move |rest| Some((own?, word, rest)))
         });
         let mut all: Vec<(&Page, &str, &str)> = here.collect();
-        for (name, rest) in cited(&text) {
+        for (name, rest) in citations(&text) {
             match find(&pages, path, name, rest) {
                 Some(page) => all.push((page, name, rest)),
                 // Files of skills and agent specs.
                 None if name.ends_with(SKILL_FILE) || path.starts_with("tests/ai") => {}
-                None => broken.push(format!("{}: there is no {name}", path.display())),
+                None => violations.push(format!("{}: there is no {name}", path.display())),
             }
         }
         for (page, name, rest) in all {
             count += numbers(rest).len();
             let missing = missing(page, rest).into_iter();
-            broken.extend(missing.map(|what| format!("{}: {name} {what}", path.display())));
+            violations.extend(missing.map(|what| format!("{}: {name} {what}", path.display())));
         }
     }
     assert!(count > 200, "the source cites hundreds of sections, {count} were found");
-    assert_no_violations("pages and sections that are cited and not there", &broken);
+    assert_no_violations("pages and sections that are cited and not there", &violations);
 }
 
 #[test]
 fn link_targets_exist() {
     let texts = TextFiles::read();
     let pages = texts.pages();
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for path in pages.keys() {
         let targets = texts.0[*path].split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for target in targets.filter(|target| !target.contains("://")) {
@@ -226,9 +231,9 @@ fn link_targets_exist() {
             let has_anchor = |page: &Page| anchor.is_empty() || page.anchors.contains(anchor);
             let exists = pages.get(file.as_path()).is_none_or(has_anchor);
             if !exists || !root().join(&file).exists() {
-                broken.push(format!("{}: {target}", path.display()));
+                violations.push(format!("{}: {target}", path.display()));
             }
         }
     }
-    assert_no_violations("links that lead nowhere", &broken);
+    assert_no_violations("links that lead nowhere", &violations);
 }

@@ -63,7 +63,6 @@ fn crates(sources: &[Source]) -> Vec<&str> {
     roots.filter(|root| root.starts_with("src") || root.starts_with("shards")).collect()
 }
 
-/// The maximum number of files in an import cycle.
 const CYCLE_FILES_MAX: usize = 6;
 
 type Path = Vec<String>;
@@ -84,7 +83,7 @@ fn read_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
                 }
                 let read = read_tree(&text[at..], &path, found);
                 at += read.max(1);
-                // An alias changes nothing here.
+                // Skips an alias.
                 if let Some(alias) = text[at..].strip_prefix(" as ") {
                     let name = alias.find(|char: char| !is_name(char)).unwrap_or(alias.len());
                     at += " as ".len() + name;
@@ -139,77 +138,80 @@ fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
     let inner: Vec<_> =
         crates(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();
     let is_own = |source: &Source| !source.within(&inner) && !source.path.ends_with("/build.rs");
-    let of = |source: &Source| {
+    let to_module = |source: &Source| {
         let path = source.path.strip_prefix(root)?.strip_prefix('/')?.strip_suffix(".rs")?;
         let path: Path = path.split('/').map(str::to_owned).collect();
         let first = path[0].as_str();
         let is_test =
             path.iter().any(|name| name == "tests" || name == "fixture" || name == "model");
-        let ships = !is_test && !["lib", "main", "sim"].contains(&first) && is_own(source);
-        ships.then(|| (path, source.shipped().to_owned()))
+        let is_shipped = !is_test && !["lib", "main", "sim"].contains(&first) && is_own(source);
+        is_shipped.then(|| (path, source.shipped().to_owned()))
     };
-    sources.iter().filter_map(of).collect()
+    sources.iter().filter_map(to_module).collect()
 }
 
-/// Which modules each module imports.
 fn imports(modules: &BTreeMap<Path, String>) -> BTreeMap<&Path, BTreeSet<&Path>> {
-    let known = |path: &Path| {
+    let resolve = |path: &Path| {
         let longest = (1..=path.len()).rev().find_map(|n| modules.get_key_value(&path[..n]));
-        longest.map(|(known, _)| known)
+        longest.map(|(resolve, _)| resolve)
     };
-    let of = |(module, text): (_, &String)| {
+    let to_entry = |(module, text): (_, &String)| {
         let imported = paths(module, text);
-        let others = imported.iter().filter_map(known).filter(|other| *other != module);
+        let others = imported.iter().filter_map(resolve).filter(|other| *other != module);
         (module, others.collect())
     };
-    modules.iter().map(of).collect()
+    modules.iter().map(to_entry).collect()
 }
 
 #[test]
 fn modules_follow_the_layer_order() {
     let sources = sources();
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for (root, layers) in LAYERS {
         let rank = |name: &str| layers.iter().position(|layer| *layer == name);
         for (module, imported) in imports(&modules(root, &sources)) {
-            let Some(own) = rank(&module[0]) else {
-                broken.push(format!("{root}/{} has no place in LAYERS", module[0]));
+            let Some(own_rank) = rank(&module[0]) else {
+                violations.push(format!("{root}/{} has no place in LAYERS", module[0]));
                 continue;
             };
-            for other in imported.iter().filter(|other| rank(&other[0]) > Some(own)) {
-                broken.push(format!("{root}: {} imports {}", module.join("::"), other.join("::")));
+            for other in imported.iter().filter(|other| rank(&other[0]) > Some(own_rank)) {
+                violations.push(format!(
+                    "{root}: {} imports {}",
+                    module.join("::"),
+                    other.join("::")
+                ));
             }
         }
     }
-    assert_no_violations("a folder imports only those before it in LAYERS", &broken);
+    assert_no_violations("a folder imports only those before it in LAYERS", &violations);
 }
 
 #[test]
 fn import_cycles_stay_small() {
     let sources = sources();
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for root in crates(&sources) {
         let modules = modules(root, &sources);
         let imports = imports(&modules);
-        let reached = |from: &Path| {
-            let (mut seen, mut left) = (BTreeSet::new(), vec![from]);
-            while let Some(module) = left.pop() {
-                left.extend(imports[module].iter().filter(|other| seen.insert(**other)));
+        let reachable = |from: &Path| {
+            let (mut seen, mut pending) = (BTreeSet::new(), vec![from]);
+            while let Some(module) = pending.pop() {
+                pending.extend(imports[module].iter().filter(|other| seen.insert(**other)));
             }
             seen.into_iter().cloned().collect::<BTreeSet<Path>>()
         };
         let all: BTreeMap<&Path, BTreeSet<Path>> =
-            modules.keys().map(|module| (module, reached(module))).collect();
+            modules.keys().map(|module| (module, reachable(module))).collect();
         for (module, seen) in &all {
             let cycle: Vec<_> = seen.iter().filter(|other| all[other].contains(*module)).collect();
             if cycle.len() > CYCLE_FILES_MAX {
                 let names: Vec<_> = cycle.iter().map(|path| path.join("::")).collect();
-                broken.push(format!("{root}: {}", names.join(", ")));
+                violations.push(format!("{root}: {}", names.join(", ")));
             }
         }
     }
-    broken.dedup();
-    assert_no_violations("a circle of more files than CIRCLE_FILES_MAX", &broken);
+    violations.dedup();
+    assert_no_violations("a circle of more files than CIRCLE_FILES_MAX", &violations);
 }
 
 #[test]

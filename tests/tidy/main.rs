@@ -114,55 +114,55 @@ fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 
 #[test]
 fn unsafe_is_used_only_where_allowed() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for source in sources() {
         for (line, text) in code_lines(&source.text) {
             let is_block = text.contains("unsafe {")
                 || text.contains("unsafe fn")
                 || text.contains("unsafe impl");
             if is_block && !source.within(UNSAFE_PATHS) && !source.is_test() {
-                broken.push(format!("{}:{}", source.path, line + 1));
+                violations.push(format!("{}:{}", source.path, line + 1));
             }
         }
     }
-    assert_no_violations(&format!("unsafe outside {UNSAFE_PATHS:?}"), &broken);
+    assert_no_violations(&format!("unsafe outside {UNSAFE_PATHS:?}"), &violations);
 }
 
 #[test]
 fn transport_does_not_refer_to_nacos() {
     let words = ["nacos", "InstanceRequest", "ServiceKey", "nacre_proto"];
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for source in sources().iter().filter(|source| source.within(TRANSPORT_PATHS)) {
         for (line, text) in code_lines(source.shipped()) {
             if words.iter().any(|word| text.contains(word) || text.to_lowercase().contains("nacos"))
             {
-                broken.push(format!("{}:{} {}", source.path, line + 1, text.trim()));
+                violations.push(format!("{}:{} {}", source.path, line + 1, text.trim()));
             }
         }
     }
     assert_no_violations(
         "engine, http2, grpc, http1 and channels carry bytes and know no Nacos word",
-        &broken,
+        &violations,
     );
 }
 
 #[test]
 fn shards_does_no_io() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for source in sources().iter().filter(|source| source.path.starts_with("shards/src")) {
         for (line, text) in code_lines(source.shipped()) {
             if let Some(word) = FORBIDDEN_IN_SHARDS.iter().find(|word| text.contains(**word)) {
-                broken.push(format!("{}:{} {word}", source.path, line + 1));
+                violations.push(format!("{}:{} {word}", source.path, line + 1));
             }
         }
     }
-    assert_no_violations("shards has no socket, clock, thread, file or async", &broken);
+    assert_no_violations("shards has no socket, clock, thread, file or async", &violations);
 }
 
 /// Log targets are a released interface, so they must not follow the names of crates and modules.
 #[test]
 fn log_statements_name_their_target() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for source in sources().iter().filter(|it| it.path.starts_with("src/") && !it.is_test()) {
         let text = source.shipped();
         for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
@@ -170,30 +170,30 @@ fn log_statements_name_their_target() {
                 let is_log =
                     !text[..at].ends_with(|char: char| char.is_alphabetic() || char == '_');
                 if is_log && !text[at + level.len()..].trim_start().starts_with("target:") {
-                    broken.push(format!("{}:{}", source.path, text[..at].lines().count()));
+                    violations.push(format!("{}:{}", source.path, text[..at].lines().count()));
                 }
             }
         }
     }
-    assert_no_violations("a log statement without `target:`", &broken);
+    assert_no_violations("a log statement without `target:`", &violations);
 }
 
 #[test]
 fn lines_and_files_are_within_length_limits() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for source in sources() {
         let lines = source.text.lines().count();
         if lines > FILE_LINES_MAX {
-            broken.push(format!("{} has {lines} lines, at most {FILE_LINES_MAX}", source.path));
+            violations.push(format!("{} has {lines} lines, at most {FILE_LINES_MAX}", source.path));
         }
         for (line, text) in source.text.lines().enumerate() {
             let columns = text.chars().count();
             if columns > LINE_COLUMNS_MAX && !text.contains("\"") && !text.contains("http") {
-                broken.push(format!("{}:{} has {columns} columns", source.path, line + 1));
+                violations.push(format!("{}:{} has {columns} columns", source.path, line + 1));
             }
         }
     }
-    assert_no_violations("files and lines", &broken);
+    assert_no_violations("files and lines", &violations);
 }
 
 /// (name, first line, lines) of each function in rustfmt's layout: it ends at the brace of its own
@@ -217,7 +217,7 @@ fn functions(text: &str) -> Vec<(String, usize, usize)> {
             .chars()
             .take_while(|c| c.is_alphanumeric() || *c == '_')
             .collect();
-        // A macro's `fn $name`, which has no end of its own to find.
+        // Skips a macro's `fn $name`, whose end cannot be found.
         if name.is_empty() {
             continue;
         }
@@ -236,7 +236,7 @@ fn functions(text: &str) -> Vec<(String, usize, usize)> {
 
 #[test]
 fn functions_are_within_the_length_limit() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for source in sources() {
         for (name, line, length) in functions(&source.text) {
             let allowed = FUNCTION_EXCEPTIONS
@@ -244,44 +244,44 @@ fn functions_are_within_the_length_limit() {
                 .find(|(path, function, ..)| *path == source.path && *function == name)
                 .map_or(FUNCTION_LINES_MAX, |(_, _, length, _)| *length);
             if length > allowed {
-                broken.push(format!(
+                violations.push(format!(
                     "{}:{line} {name} has {length} lines, at most {allowed}",
                     source.path
                 ));
             }
         }
     }
-    assert_no_violations("functions", &broken);
+    assert_no_violations("functions", &violations);
 }
 
 #[test]
 fn every_directory_has_a_readme() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     let dirs = ["proto", "shards", "src", "bench", "loadgen", "tuning", "tests"];
     for dir in dirs {
         if !root().join(dir).join("README.md").exists() {
-            broken.push(format!("{dir} has no README.md"));
+            violations.push(format!("{dir} has no README.md"));
         }
     }
     for entry in fs::read_dir(root().join("src")).expect("src").flatten() {
         if entry.path().is_dir() && !entry.path().join("README.md").exists() {
-            broken.push(format!("{} has no README.md", entry.path().display()));
+            violations.push(format!("{} has no README.md", entry.path().display()));
         }
     }
-    assert_no_violations("rooms without a README", &broken);
+    assert_no_violations("rooms without a README", &violations);
 }
 
 #[test]
 fn sources_contain_no_machine_paths_or_registry_hosts() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     // Concatenated so that this file does not match itself.
     let banned = [["/root", "/"].concat(), ["/work", "/"].concat(), ["artifact", "ory"].concat()];
     for source in sources() {
         for (line, text) in source.text.lines().enumerate() {
             if banned.iter().any(|word| text.contains(word.as_str())) {
-                broken.push(format!("{}:{}", source.path, line + 1));
+                violations.push(format!("{}:{}", source.path, line + 1));
             }
         }
     }
-    assert_no_violations("machine paths or registry hosts", &broken);
+    assert_no_violations("machine paths or registry hosts", &violations);
 }

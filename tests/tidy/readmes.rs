@@ -5,13 +5,12 @@ use super::{assert_no_violations, root};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Collects all READMEs below a directory.
-fn pages(below: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(below).expect("a folder").flatten() {
+fn collect_readmes(dir: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(dir).expect("a folder").flatten() {
         let path = entry.path();
         let name = entry.file_name();
         if path.is_dir() && !["target", "node_modules"].iter().any(|other| name == *other) {
-            pages(&path, found);
+            collect_readmes(&path, found);
         } else if name == "README.md" {
             found.push(path);
         }
@@ -39,8 +38,8 @@ fn listed(text: &str) -> Vec<String> {
 /// Whether a README's entry exists: next to the page, in its `src`, or as the module file of its
 /// directory. Extensions may be omitted.
 fn entry_exists(dir: &Path, name: &str) -> bool {
-    let own = dir.with_extension("rs");
-    own.file_name().is_some_and(|own| own == name) && own.exists()
+    let module_file = dir.with_extension("rs");
+    module_file.file_name().is_some_and(|module_file| module_file == name) && module_file.exists()
         || ["", "src"].iter().any(|below| is_in(&dir.join(below), name))
 }
 
@@ -58,19 +57,19 @@ fn is_in(dir: &Path, name: &str) -> bool {
 
 #[test]
 fn readme_tables_name_existing_files() {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     let mut found = Vec::new();
     for top in ["proto", "shards", "src", "loadgen"] {
-        pages(&root().join(top), &mut found);
+        collect_readmes(&root().join(top), &mut found);
     }
     for page in &found {
         let dir = page.parent().expect("a file has a folder");
         let text = fs::read_to_string(page).expect("a page");
         let names = listed(&text).into_iter().filter(|name| !entry_exists(dir, name));
-        broken.extend(names.map(|name| format!("{}: {name}", page.display())));
+        violations.extend(names.map(|name| format!("{}: {name}", page.display())));
     }
     assert!(found.len() > 20, "the walk found too few pages");
-    assert_no_violations("a README page lists files that are not there", &broken);
+    assert_no_violations("a README page lists files that are not there", &violations);
 }
 
 /// The changelog, the Helm chart and the image tags in examples repeat the crate's version.
@@ -78,7 +77,7 @@ fn readme_tables_name_existing_files() {
 fn files_state_the_crate_version() {
     let version = env!("CARGO_PKG_VERSION");
     let read = |path: &str| fs::read_to_string(root().join(path)).expect(path);
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for (path, prefix) in [
         ("CHANGELOG.md", "## "),
         ("tuning/packages/chart/Chart.yaml", "version: "),
@@ -87,7 +86,7 @@ fn files_state_the_crate_version() {
         let text = read(path);
         let first = text.lines().find_map(|line| line.strip_prefix(prefix));
         if first != Some(version) {
-            broken.push(format!("{path}: {prefix}{}", first.unwrap_or("is missing")));
+            violations.push(format!("{path}: {prefix}{}", first.unwrap_or("is missing")));
         }
     }
     for path in ["docs/installing.md", "tuning/agent/pod.yaml", "tuning/packages/kubernetes.yaml"] {
@@ -95,9 +94,9 @@ fn files_state_the_crate_version() {
             let tag = rest.split([' ', '\n', '"', '`']).next().unwrap_or_default();
             // Without a dot, it is a port or a volume.
             if tag.contains('.') && tag != version {
-                broken.push(format!("{path}: nacre:{tag}"));
+                violations.push(format!("{path}: nacre:{tag}"));
             }
         }
     }
-    assert_no_violations(&format!("versions other than {version}"), &broken);
+    assert_no_violations(&format!("versions other than {version}"), &violations);
 }

@@ -74,7 +74,11 @@ fn row(key: &Key) -> String {
     }
     let default =
         if key.default.is_empty() { "unset".into() } else { format!("`{}`", key.default) };
-    format!("| `{}` | {default} | {description} | {} |\n", key.name, escape(&key.shape.allowed()))
+    format!(
+        "| `{}` | {default} | {description} | {} |\n",
+        key.name,
+        escape(&key.value_type.allowed())
+    )
 }
 
 fn page() -> String {

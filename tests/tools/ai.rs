@@ -21,7 +21,7 @@ fn output(tool: &str, arguments: &[&str]) -> Value {
     text.lines().next().and_then(|line| line.parse().ok()).expect(&text)
 }
 
-/// A local and a remote server, with few of the optional members.
+/// Creates a local and a remote MCP server, with few optional fields.
 fn create_mcp_servers(server: &Server) {
     let secret = json!({"isSecret": true, "value": "hidden"});
     let local = json!({

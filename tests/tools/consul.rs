@@ -23,9 +23,9 @@ fn start() -> Server {
 /// Registers, updates or deregisters a persistent instance.
 fn change(server: &Server, method: &str, service: &str, port: u16, more: &[(&str, &str)]) {
     let port = port.to_string();
-    let own = [("serviceName", service), ("ip", "127.0.0.1"), ("port", &port)];
+    let address = [("serviceName", service), ("ip", "127.0.0.1"), ("port", &port)];
     let common = [("ephemeral", "false"), ("username", "nacos"), ("password", "first-secret")];
-    let fields = [&own[..], &common, more].concat();
+    let fields = [&address[..], &common, more].concat();
     request(server, method, "/nacos/v1/ns/instance").query(&fields).send_ok();
 }
 

@@ -10,7 +10,6 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-/// A process that is killed when the test ends.
 pub struct Process(pub Child);
 
 impl Drop for Process {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// The directory of `Lookup.java` and `lookup.c`.
 const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
 
-/// Ends a test that would hang.
+/// Only ends a test that would hang.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enough instances that the response exceeds one datagram.
@@ -147,14 +147,14 @@ fn programs_find_services_with_the_resolver_of_their_c_library() {
     let (is_ok, output) =
         run("musl-gcc", &["-static", "-o", &lookup, &format!("{TOOLS_DIR}/lookup.c")]);
     assert!(is_ok, "{output}");
-    let within = format!(
+    let script = format!(
         "mount --bind '{resolver}' /etc/resolv.conf && \
          mount --bind '{order}' /etc/nsswitch.conf && exec \"$@\""
     );
     let java = format!("{TOOLS_DIR}/Lookup.java");
     for name in ["orders.nacos", "orders"] {
         for program in [&["getent", "ahostsv4"][..], &[&lookup], &["java", &java]] {
-            let inside = ["--mount", "sh", "-c", &within, "sh"];
+            let inside = ["--mount", "sh", "-c", &script, "sh"];
             let (is_ok, output) = run("unshare", &[&inside[..], program, &[name]].concat());
             assert!(is_ok && output.starts_with("10.0.0.1"), "{program:?} {name}: {output}");
         }

@@ -1,4 +1,4 @@
-//! A real Envoy takes clusters, endpoints and routes from the server, with traffic through it.
+//! A real Envoy gets clusters, endpoints and routes from the server while it proxies traffic.
 
 use crate::tools::has_tool;
 use nacre_testkit::http::get_text;
@@ -73,30 +73,30 @@ impl Envoy {
         let clusters = get_text(self.admin, "/clusters?format=json").expect("clusters");
         let clusters: Value = serde_json::from_str(&clusters).expect("JSON");
         let all = clusters["cluster_statuses"].as_array().into_iter().flatten();
-        let is_ours = |of: &&Value| of["name"].as_str().is_some_and(|name| name.contains("orders"));
-        let hosts = all.filter(is_ours).flat_map(|of| of["host_statuses"].as_array());
-        let shown = hosts.flatten().map(|host| {
+        let is_orders =
+            |cluster: &&Value| cluster["name"].as_str().is_some_and(|name| name.contains("orders"));
+        let hosts = all.filter(is_orders).flat_map(|cluster| cluster["host_statuses"].as_array());
+        let endpoints = hosts.flatten().map(|host| {
             let port = host["address"]["socket_address"]["port_value"].as_u64();
             let zone = host["locality"]["zone"].as_str().unwrap_or_default();
             (port.unwrap_or_default(), host["weight"].as_u64().unwrap_or_default(), zone.to_owned())
         });
-        let mut shown: Vec<_> = shown.collect();
-        shown.sort();
-        shown
+        let mut endpoints: Vec<_> = endpoints.collect();
+        endpoints.sort();
+        endpoints
     }
 
     fn wait_for_endpoints(&self, expected: &[(u16, u64, &str)]) -> Duration {
-        let mut wanted: Vec<_> = expected
+        let mut target: Vec<_> = expected
             .iter()
             .map(|(port, weight, zone)| (u64::from(*port), *weight, (*zone).to_owned()))
             .collect();
-        wanted.sort();
-        let began = Instant::now();
-        until(&format!("envoy has {wanted:?}"), || (self.endpoints() == wanted).then_some(()));
-        began.elapsed()
+        target.sort();
+        let started_at = Instant::now();
+        until(&format!("envoy has {target:?}"), || (self.endpoints() == target).then_some(()));
+        started_at.elapsed()
     }
 
-    /// The value of a counter or gauge.
     fn stat(&self, name: &str) -> u64 {
         let text = get_text(self.admin, &format!("/stats?filter={name}")).expect("stats");
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
@@ -167,24 +167,23 @@ struct Traffic {
 }
 
 impl Traffic {
-    fn through(port: u16) -> Self {
+    fn start(port: u16) -> Self {
         let (stop, sent) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
-        let (seen, counted) = (Arc::clone(&stop), Arc::clone(&sent));
+        let (stop_flag, counter) = (Arc::clone(&stop), Arc::clone(&sent));
         let thread = thread::spawn(move || {
             let mut failed = Vec::new();
-            while !seen.load(Ordering::Relaxed) {
+            while !stop_flag.load(Ordering::Relaxed) {
                 match get_text(port, "/") {
                     Some(body) if body == "fine" => {}
                     other => failed.push(format!("{other:?}")),
                 }
-                counted.fetch_add(1, Ordering::Relaxed);
+                counter.fetch_add(1, Ordering::Relaxed);
             }
             failed
         });
         Self { stop, sent, thread }
     }
 
-    /// Waits until `more` further requests have completed.
     fn wait_for_requests(&self, more: u64) {
         let before = self.sent.load(Ordering::Relaxed);
         until("requests go on", || {
@@ -200,7 +199,7 @@ impl Traffic {
     }
 }
 
-/// A call of the HTTP API about an instance of the service.
+/// Calls the HTTP API for an instance of `orders`.
 pub fn instance(server: &Server, method: &str, port: u16, more: &str) {
     let query = format!("serviceName=orders&ip=127.0.0.1&port={port}&ephemeral=false{more}");
     let target = format!("http://{}/nacos/v1/ns/instance?{query}", server.address());
@@ -221,7 +220,7 @@ fn check_serves_during_changes(api: &str) {
     let envoy = Envoy::start(&server, api);
     envoy.wait_for_endpoints(&[(first, 1, "")]);
     until("a route", || get_text(envoy.port, "/").filter(|body| body == "fine"));
-    let traffic = Traffic::through(envoy.port);
+    let traffic = Traffic::start(envoy.port);
     let mut slowest = Duration::ZERO;
     for _ in 0..10 {
         instance(&server, "POST", second, "&weight=3");
@@ -240,7 +239,7 @@ fn check_serves_during_changes(api: &str) {
     println!("{api}: the slowest of 40 changes was seen after {slowest:?}");
     traffic.wait_for_requests(100);
     let counters =
-        ["added", "modified", "removed"].map(|of| format!("cluster_manager.cluster_{of}"));
+        ["added", "modified", "removed"].map(|event| format!("cluster_manager.cluster_{event}"));
     let modified = || counters.each_ref().map(|name| envoy.stat(name));
     let before = modified();
     server.kill();

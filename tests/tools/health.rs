@@ -66,7 +66,7 @@ fn instances_that_opt_in_are_checked_over_grpc() {
         let instance = format!("serviceName=asking&ip=127.0.0.1&port={port}&metadata={metadata}");
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
     }
-    let begun = r#"nacre_health_probes_begun_total{how="grpc"} 4"#;
+    let probes_started = r#"nacre_health_probes_begun_total{how="grpc"} 4"#;
     let deadline = Instant::now() + Duration::from_secs(60);
     let matches = || {
         let all = hosts(&server);
@@ -74,7 +74,7 @@ fn instances_that_opt_in_are_checked_over_grpc() {
             all.iter().any(|host| host["port"] == *port && host["healthy"] == *healthy)
         };
         let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
-        metrics.contains(begun) && expected.iter().all(matches)
+        metrics.contains(probes_started) && expected.iter().all(matches)
     };
     while !matches() {
         assert!(Instant::now() < deadline, "{:?}", hosts(&server));

@@ -1,4 +1,4 @@
-//! Logins by a real OpenID provider: `oidc-provider`, which the OpenID Foundation has certified.
+//! Login through a real OpenID provider: `oidc-provider`, certified by the OpenID Foundation.
 
 use crate::tools::{has_tool, run};
 use nacre_client::{Client, Profile};
@@ -32,9 +32,9 @@ impl Provider {
             .stderr(Stdio::null())
             .spawn()
             .expect("run the provider");
-        let asks = child.stdin.take().expect("a pipe");
-        let answers = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut provider = Self { child, stdin: asks, stdout: answers, issuer: String::new() };
+        let stdin = child.stdin.take().expect("a pipe");
+        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
+        let mut provider = Self { child, stdin, stdout, issuer: String::new() };
         provider.issuer = provider.line();
         Some(provider)
     }
@@ -45,8 +45,8 @@ impl Provider {
         line.trim().to_owned()
     }
 
-    fn request(&mut self, what: &str) -> String {
-        writeln!(self.stdin, "{what}").expect("the provider reads");
+    fn request(&mut self, command: &str) -> String {
+        writeln!(self.stdin, "{command}").expect("the provider reads");
         self.line()
     }
 
@@ -83,9 +83,9 @@ impl Drop for Provider {
 fn query(client: &Client, token: &str, namespace: &str) -> String {
     let body = json!({ "dataId": "d", "group": "G", "tenant": namespace }).to_string();
     let headers = [("accessToken", token)];
-    let answer = client.call_raw("ConfigQueryRequest", body.as_bytes(), &headers);
-    let answer: Value = answer.expect("an answer").json().expect("JSON");
-    answer["message"].as_str().unwrap_or_default().to_owned()
+    let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &headers);
+    let response: Value = response.expect("an answer").json().expect("JSON");
+    response["message"].as_str().unwrap_or_default().to_owned()
 }
 
 const NOT_FOUND: &str = "config data not exist";
@@ -110,38 +110,38 @@ fn programs_use_tokens_of_the_provider() {
     let reader = provider.request("token reader");
     assert_eq!(query(&client, &reader, "dev"), FORBIDDEN, "the role has no rights yet");
     assert!(permit(&reader).contains("authorization failed"), "no administrator");
-    let chief = provider.request("token chief");
-    assert!(permit(&chief).contains("add permission ok!"));
+    let admin = provider.request("token chief");
+    assert!(permit(&admin).contains("add permission ok!"));
     assert_eq!(query(&client, &reader, "dev"), NOT_FOUND, "may read, and there is nothing");
     assert_eq!(query(&client, &reader, "prod"), FORBIDDEN);
-    let curve = provider.request("token curve");
-    assert_eq!(query(&client, &curve, "dev"), NOT_FOUND, "ES256");
+    let es256 = provider.request("token curve");
+    assert_eq!(query(&client, &es256, "dev"), NOT_FOUND, "ES256");
 
-    let stranger = provider.request("token stranger");
-    assert_eq!(query(&client, &stranger, "dev"), INVALID, "made for another service");
+    let wrong_audience = provider.request("token stranger");
+    assert_eq!(query(&client, &wrong_audience, "dev"), INVALID, "made for another service");
 
     // A token expires even while it is in the cache of verified tokens.
-    let hasty = provider.request("token hasty");
+    let short_lived = provider.request("token hasty");
     let mut seen = String::new();
-    let ended = (0..POLLS_MAX).any(|_| {
+    let has_expired = (0..POLLS_MAX).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(50));
-        seen = query(&client, &hasty, "dev");
+        seen = query(&client, &short_lived, "dev");
         seen.contains("token expired")
     });
-    assert!(ended, "{seen}");
+    assert!(has_expired, "{seen}");
 
     // Key rotation: tokens signed with the new keys are accepted within seconds, and those with the
     // old keys no longer are.
     assert_eq!(provider.request("rotate"), "done");
     let newer = provider.request("token reader");
-    let known = (0..POLLS_MAX).any(|_| {
+    let is_accepted = (0..POLLS_MAX).any(|_| {
         let seen = query(&client, &newer, "dev") == NOT_FOUND;
         if !seen {
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
         seen
     });
-    assert!(known, "the new key is fetched");
+    assert!(is_accepted, "the new key is fetched");
     assert_eq!(query(&client, &reader, "dev"), INVALID, "its key was taken back");
 }
 

@@ -15,7 +15,6 @@ use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::wait::{WAIT, until};
 
-/// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Nacos' metric names that violate Prometheus' naming rules: labels in camel case, a type or
@@ -90,7 +89,7 @@ pub struct Prometheus {
 
 impl Prometheus {
     /// Scrapes the nodes, and discovers the instances that are registered on the first one.
-    fn watching(nodes: &[Server]) -> Self {
+    fn scraping(nodes: &[Server]) -> Self {
         let targets: Vec<_> = nodes.iter().map(Server::address).collect();
         let address = &targets[0];
         let text = format!(
@@ -146,7 +145,6 @@ impl Prometheus {
         json["data"].clone()
     }
 
-    /// The current result of a query.
     pub fn query(&self, query: &str) -> Vec<Value> {
         let escaped: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let data = self.api(&format!("/api/v1/query?query={escaped}"));
@@ -186,10 +184,10 @@ fn a_cluster_exports_what_the_dashboard_and_the_alert_rules_query() {
     let server = &cluster.nodes[0];
     let client = generate_events(server);
     // The server is registered as an instance itself, so that a discovered target can be scraped.
-    let own = [("app.kubernetes.io/name", "shop"), ("1st-label", "x")];
-    let own = instance("127.0.0.1", server.http_port(), &own);
-    client.register(&ServiceName::public("itself"), &own).expect("register");
-    let prometheus = Prometheus::watching(&cluster.nodes);
+    let target_instance = [("app.kubernetes.io/name", "shop"), ("1st-label", "x")];
+    let target_instance = instance("127.0.0.1", server.http_port(), &target_instance);
+    client.register(&ServiceName::public("itself"), &target_instance).expect("register");
+    let prometheus = Prometheus::scraping(&cluster.nodes);
     let deadline = Instant::now() + WAIT;
     let mut empty = queries();
     assert!(empty.len() > 50, "{}", empty.len());

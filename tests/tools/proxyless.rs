@@ -68,7 +68,6 @@ impl Client {
         input.write_all(b"\n").expect("the client reads");
     }
 
-    /// Reads the next response.
     fn read_response(&mut self) {
         let port = self.line().parse().expect("a port");
         self.latest.truncate(RECENT_RESPONSES - 1);
@@ -91,12 +90,12 @@ impl Client {
 
     /// A server's share of the next responses.
     fn share(&mut self, port: u16) -> f64 {
-        let mut own = 0;
+        let mut hits = 0;
         for _ in 0..WEIGHT_SAMPLES {
             self.read_response();
-            own += u32::from(self.latest[0] == port);
+            hits += u32::from(self.latest[0] == port);
         }
-        f64::from(own) / f64::from(WEIGHT_SAMPLES)
+        f64::from(hits) / f64::from(WEIGHT_SAMPLES)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The typed API, called by grpcurl, which knows the schema from reflection alone.
+//! The typed API, called by grpcurl with only reflection for the schema.
 
 use crate::tools::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::http::get_text;
@@ -33,7 +33,6 @@ fn call_as(
     }
 }
 
-/// An open server stream.
 struct Stream {
     child: Child,
     responses: serde_json::StreamDeserializer<'static, Responses, Value>,
@@ -62,19 +61,18 @@ impl Stream {
         match self.responses.next() {
             Some(response) => response.expect("a response"),
             None => {
-                let mut said = String::new();
+                let mut errors = String::new();
                 let mut stderr = self.child.stderr.take().expect("a pipe");
-                stderr.read_to_string(&mut said).expect("a text");
-                panic!("the stream has ended: {said}");
+                stderr.read_to_string(&mut errors).expect("a text");
+                panic!("the stream has ended: {errors}");
             }
         }
     }
 
-    /// Reads responses until one satisfies the predicate.
-    fn until(&mut self, what: impl Fn(&Value) -> bool) -> Value {
+    fn until(&mut self, predicate: impl Fn(&Value) -> bool) -> Value {
         loop {
             let response = self.next();
-            if what(&response) {
+            if predicate(&response) {
                 return response;
             }
         }
@@ -90,7 +88,7 @@ impl Drop for Stream {
 
 fn ports(response: &Value) -> Vec<u64> {
     let instances = response["instances"].as_array().into_iter().flatten();
-    let mut ports: Vec<u64> = instances.filter_map(|of| of["port"].as_u64()).collect();
+    let mut ports: Vec<u64> = instances.filter_map(|instance| instance["port"].as_u64()).collect();
     ports.sort_unstable();
     ports
 }
@@ -130,8 +128,8 @@ fn typed_clients_register_query_and_are_notified() {
     assert_eq!(names, Ok(json!({"names": ["orders"], "total": 1})));
     assert_eq!(call(&server, NAMING, "DeregisterInstance", &instance(80)), Ok(json!({})));
     watcher.until(|response| ports(response).is_empty());
-    let gone = call(&server, NAMING, "RenewLease", &instance(80)).expect_err("it is gone");
-    assert!(gone.contains("NotFound"), "{gone}");
+    let error = call(&server, NAMING, "RenewLease", &instance(80)).expect_err("it is gone");
+    assert!(error.contains("NotFound"), "{error}");
 }
 
 /// Runs Python in the directory of its generated modules.
@@ -192,7 +190,7 @@ fn the_python_example_outlives_a_restart() {
 }
 
 #[test]
-fn the_python_example_of_an_sdk_outlives_a_restart() {
+fn python_payload_example_survives_a_restart() {
     python_example("nacos_grpc_service.proto", "payload.py");
 }
 
@@ -206,8 +204,8 @@ fn the_node_example_outlives_a_restart() {
     }
 }
 
-/// An example that `prepare` has compiled.
-fn compiled(tool: &str) {
+/// Runs an example that `prepare` has compiled.
+fn compiled_example(tool: &str) {
     if has_tool(tool) {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         check_survives_restart(Command::new(root.join("target/tools").join(tool)));
@@ -217,18 +215,18 @@ fn compiled(tool: &str) {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn the_go_example_outlives_a_restart() {
-    compiled("grpcgo");
+    compiled_example("grpcgo");
 }
 
 #[test]
 fn the_java_example_outlives_a_restart() {
-    compiled("grpcjava");
+    compiled_example("grpcjava");
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn the_rust_example_outlives_a_restart() {
-    compiled("grpcrust");
+    compiled_example("grpcrust");
 }
 
 #[test]
@@ -282,8 +280,8 @@ fn typed_clients_watch_events_and_resume() {
     drop(watcher);
     drop(held);
     let after = json!({"kinds": kinds, "resume": told["resume"]});
-    let mut again = Stream::open(&server, EVENTS, "WatchEvents", &after);
-    let told = again.until(has_events);
+    let mut resumed = Stream::open(&server, EVENTS, "WatchEvents", &after);
+    let told = resumed.until(has_events);
     assert_eq!(told["events"][0]["kind"], "INSTANCE_REMOVED", "{told}");
     assert_eq!(told["lost"], false, "{told}");
     let error = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("no");
@@ -309,8 +307,8 @@ fn typed_errors_name_the_field() {
         (with("cluster", json!("a b")), "instance.cluster"),
         (json!({"service": {}, "instance": {"ip": "192.0.2.1", "port": 1}}), "service.name"),
     ] {
-        let refused = call(&server, NAMING, "RegisterInstance", &request).expect_err(field);
-        assert!(refused.contains("InvalidArgument") && refused.contains(field), "{refused}");
+        let error = call(&server, NAMING, "RegisterInstance", &request).expect_err(field);
+        assert!(error.contains("InvalidArgument") && error.contains(field), "{error}");
     }
 }
 
@@ -325,12 +323,12 @@ fn typed_calls_require_authentication() {
     let error = call(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
     assert!(error.contains("Unauthenticated"), "{error}");
     let data = server.home().join("data");
-    let made = Command::new(nacre_testkit::server::binary())
+    let output = Command::new(nacre_testkit::server::binary())
         .args(["user", "admin", "--generate", "--data"])
         .arg(data)
         .output()
         .expect("run nacre user");
-    let stdout = String::from_utf8_lossy(&made.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     let password = stdout.split_whitespace().last().expect("a password");
     let header = format!("password: {password}");
     let login = ["-H", "username: nacos", "-H", &header];

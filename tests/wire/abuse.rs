@@ -16,11 +16,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// From the first hostile frame to the end of the connection.
+/// The maximum time from the first hostile frame to the end of the connection.
 const REACTION_MAX: Duration = Duration::from_secs(1);
 /// Attacks before memory is measured: they touch each core's receive buffers, which are allocated
 /// once.
-const WARM_ATTACKS: usize = 4;
+const WARMUP_ATTACKS: usize = 4;
 /// Measured attacks; only the fastest must meet the limit, because the machine may be busy.
 const ATTACKS: usize = 4;
 /// Growth of resident memory allowed for all measured attacks together: the allocator alone varies
@@ -44,7 +44,7 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     let honest = HonestClient::start(&server);
     let alone = honest.p99_until(Duration::from_millis(500));
     let attack = |_| time_until_closed(&server, opening, &flood);
-    let mut after: Vec<_> = (0..WARM_ATTACKS).map(attack).collect();
+    let mut after: Vec<_> = (0..WARMUP_ATTACKS).map(attack).collect();
     let before = server.anonymous_bytes();
     after.extend((0..ATTACKS).map(attack));
     let growth = server.anonymous_bytes().saturating_sub(before);
@@ -54,15 +54,15 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     until("the counter names the reason", || {
         reasons.iter().map(|reason| metric(&server, &closed_by(reason))).sum::<f64>()
-            >= (WARM_ATTACKS + ATTACKS) as f64
+            >= (WARMUP_ATTACKS + ATTACKS) as f64
     });
 }
 
 /// Attacks on a new connection; returns how long the server kept it open.
 fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Vec<u8>) -> Duration {
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     peer.socket().set_write_timeout(Some(WAIT)).unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut sent = peer.send(opening);
     let mut number = 0;
     while sent.is_ok() && number < FRAMES_MAX && !has_ended(&mut peer) {
@@ -71,9 +71,9 @@ fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Ve
         sent = peer.send(&chunk);
     }
     assert!(number < FRAMES_MAX, "the server bears it for ever");
-    let after = began.elapsed();
+    let elapsed = started_at.elapsed();
     peer.expect_close(WAIT).unwrap();
-    after
+    elapsed
 }
 
 /// Whether GOAWAY or the end of the connection has arrived; does not wait.
@@ -98,22 +98,23 @@ struct HonestClient {
 impl HonestClient {
     fn start(server: &Server) -> Self {
         let client = client(server);
-        let over = Arc::new(AtomicBool::new(false));
+        let stopped = Arc::new(AtomicBool::new(false));
         let (sender, latencies) = std::sync::mpsc::channel();
-        let stop = over.clone();
+        let stop = stopped.clone();
         let thread = std::thread::spawn(move || {
             while !stop.load(Ordering::Relaxed) {
-                let began = Instant::now();
+                let started_at = Instant::now();
                 client.health_check().expect("honest clients are served");
-                let _ = sender.send(began.elapsed());
+                let _ = sender.send(started_at.elapsed());
             }
         });
-        Self { stopped: over, latencies, thread: Some(thread) }
+        Self { stopped, latencies, thread: Some(thread) }
     }
 
-    /// The 99th percentile of the latencies since the last call, and of those in the next `longer`.
-    fn p99_until(&self, longer: Duration) -> Duration {
-        let deadline = Instant::now() + longer;
+    /// The 99th percentile of the latencies since the last call, plus those during the next
+    /// `extra`.
+    fn p99_until(&self, extra: Duration) -> Duration {
+        let deadline = Instant::now() + extra;
         let mut all = vec![self.latencies.recv_timeout(WAIT).expect("it goes on")];
         while Instant::now() < deadline {
             all.extend(self.latencies.recv_timeout(WAIT));
@@ -139,36 +140,36 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// HEADERS of a call, its stream left open.
-fn call_open(stream: u32) -> Vec<u8> {
+fn open_call(stream: u32) -> Vec<u8> {
     frame(kind::HEADERS, flag::END_HEADERS, stream, &header_block("/Request/request"))
 }
 
-fn stream_of(number: u32) -> u32 {
+fn stream_id(number: u32) -> u32 {
     2 * number + 1
 }
 
 #[test]
 fn rapid_reset_closes_the_connection() {
     attack(&["reset_flood"], &[], |number| {
-        let stream = stream_of(number);
-        [call_open(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
+        let stream = stream_id(number);
+        [open_call(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
     });
 }
 
 #[test]
 fn made_you_reset_by_zero_window_update() {
     attack(&["provoked_resets"], &[], |number| {
-        let stream = stream_of(number);
-        [call_open(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
+        let stream = stream_id(number);
+        [open_call(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
     });
 }
 
 #[test]
 fn made_you_reset_by_window_overflow() {
     attack(&["provoked_resets"], &[], |number| {
-        let stream = stream_of(number);
+        let stream = stream_id(number);
         let most = 0x7fff_ffffu32.to_be_bytes();
-        [call_open(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
+        [open_call(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
     });
 }
 
@@ -176,7 +177,7 @@ fn made_you_reset_by_window_overflow() {
 fn made_you_reset_by_data_after_the_end() {
     // Each also starts a call, which must not continue once its stream is reset.
     attack(&["provoked_resets", "stream_closed"], &[], |number| {
-        let stream = stream_of(number);
+        let stream = stream_id(number);
         let call = unary_frames(stream, "ServerCheckRequest", b"{}");
         [call, frame(kind::DATA, 0, stream, b"more")].concat()
     });
@@ -185,8 +186,8 @@ fn made_you_reset_by_data_after_the_end() {
 #[test]
 fn made_you_reset_by_bad_priority() {
     attack(&["provoked_resets", "frame_size_error"], &[], |number| {
-        let stream = stream_of(number);
-        [call_open(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
+        let stream = stream_id(number);
+        [open_call(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
     });
 }
 
@@ -211,7 +212,7 @@ fn hpack_bomb_closes_the_connection() {
     block.extend([b'a'; 4_000]);
     block.extend([0xbe; 4_000]);
     attack(&["header_bomb"], &[], |number| {
-        frame(kind::HEADERS, flag::END_HEADERS, stream_of(number), &block)
+        frame(kind::HEADERS, flag::END_HEADERS, stream_id(number), &block)
     });
 }
 
@@ -219,7 +220,7 @@ fn hpack_bomb_closes_the_connection() {
 fn table_size_update_flood_closes_the_connection() {
     let block = [0x20; 1_000];
     attack(&["compression_error"], &[], |number| {
-        frame(kind::HEADERS, flag::END_HEADERS, stream_of(number), &block)
+        frame(kind::HEADERS, flag::END_HEADERS, stream_id(number), &block)
     });
 }
 
@@ -247,7 +248,7 @@ fn window_update_flood_closes_the_connection() {
 
 #[test]
 fn empty_data_flood_closes_the_connection() {
-    attack(&["empty_data_flood"], &call_open(1), |_| frame(kind::DATA, 0, 1, b""));
+    attack(&["empty_data_flood"], &open_call(1), |_| frame(kind::DATA, 0, 1, b""));
 }
 
 #[test]
@@ -257,7 +258,7 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
     let (publisher, healthy) = (client(&server), client(&server));
     let service = service("window");
     let mut peer = RawPeer::connect(server.grpc_address()).unwrap();
-    peer.greet(&[(setting::INITIAL_WINDOW_SIZE, 0)]).unwrap();
+    peer.send_preface(&[(setting::INITIAL_WINDOW_SIZE, 0)]).unwrap();
     peer.send_frame(kind::SETTINGS, flag::ACK, 0, &[]).unwrap();
     peer.send_setup(1, br#"{"labels":{"module":"naming"}}"#).unwrap();
     let body = br#"{"serviceName":"window","groupName":"DEFAULT_GROUP","subscribe":true}"#;
@@ -304,10 +305,12 @@ fn half_open_sockets_block_no_client_and_time_out() {
     });
     for mut socket in silent {
         socket.set_read_timeout(Some(WAIT)).unwrap();
-        let mut answer = Vec::new();
-        let _ = socket.read_to_end(&mut answer);
+        let mut response = Vec::new();
+        let _ = socket.read_to_end(&mut response);
         // The response is the server's SETTINGS and a GOAWAY.
-        assert!(answer.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || answer.len() > 9);
+        assert!(
+            response.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || response.len() > 9
+        );
     }
     until_metric(&server, &closed_by("preface_timeout"), SOCKETS as f64);
     honest.expect("a client").health_check().unwrap();
@@ -357,8 +360,8 @@ fn oversized_metadata_fails_only_its_call() {
     let client = client(&server);
     let value = "v".repeat(1_000);
     let few: Vec<(&str, &str)> = vec![("k", &value); 200];
-    let answer = client.call_raw("HealthCheckRequest", b"{}", &few).unwrap();
-    assert_eq!(outcome(&answer), expected_outcome("HealthCheckResponse", 200, 0, ""));
+    let response = client.call_raw("HealthCheckRequest", b"{}", &few).unwrap();
+    assert_eq!(outcome(&response), expected_outcome("HealthCheckResponse", 200, 0, ""));
     let many: Vec<(&str, &str)> = vec![("k", &value); 9_000];
     let error = client.call_raw("HealthCheckRequest", b"{}", &many).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 13, .. }), "{error}");
@@ -374,38 +377,38 @@ fn one_connection_that_pipelines_does_not_starve_others() {
     let honest = client(&server);
     honest.health_check().unwrap();
     let address = server.grpc_address();
-    let (begun, has_begun) = std::sync::mpsc::channel();
+    let (started_tx, started_rx) = std::sync::mpsc::channel();
     let is_served = Arc::new(AtomicBool::new(false));
     let may_stop = is_served.clone();
     let greedy = std::thread::spawn(move || {
         let mut peer = RawPeer::connect(address).unwrap();
-        peer.greet(&[(setting::INITIAL_WINDOW_SIZE, 1 << 30)]).unwrap();
+        peer.send_preface(&[(setting::INITIAL_WINDOW_SIZE, 1 << 30)]).unwrap();
         let mut window = Vec::new();
         frame::put_window_update(0, (1 << 30) - 1, &mut window);
         peer.send(&window).unwrap();
         peer.send_frame(kind::SETTINGS, flag::ACK, 0, &[]).unwrap();
         let calls = |from: u32| {
-            let one = |number| unary_frames(stream_of(number), "ServerCheckRequest", b"{}");
+            let one = |number| unary_frames(stream_id(number), "ServerCheckRequest", b"{}");
             (from..from + PIPELINED).flat_map(one).collect::<Vec<u8>>()
         };
         // One chunk is always in flight while the next is written, within the stream limit. This
         // continues until the honest client has been served; its calls time out if they starve.
-        let (mut sent, mut answered) = (0, 0);
+        let (mut sent, mut completed) = (0, 0);
         while sent < CALLS || !may_stop.load(Ordering::Relaxed) {
             peer.send(&calls(sent)).unwrap();
-            while answered < sent {
-                answered += u32::from(ends_stream(&peer.next_frame(WAIT).unwrap()));
+            while completed < sent {
+                completed += u32::from(ends_stream(&peer.next_frame(WAIT).unwrap()));
             }
             sent += PIPELINED;
             if sent == 2 * PIPELINED {
-                begun.send(()).unwrap();
+                started_tx.send(()).unwrap();
             }
         }
-        while answered < sent {
-            answered += u32::from(ends_stream(&peer.next_frame(WAIT).unwrap()));
+        while completed < sent {
+            completed += u32::from(ends_stream(&peer.next_frame(WAIT).unwrap()));
         }
     });
-    has_begun.recv_timeout(WAIT).expect("the greedy client is served");
+    started_rx.recv_timeout(WAIT).expect("the greedy client is served");
     let served = (0..HONEST_CALLS).try_for_each(|_| honest.health_check().map(drop));
     is_served.store(true, Ordering::Relaxed);
     greedy.join().expect("the greedy one is answered as well");

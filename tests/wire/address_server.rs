@@ -31,8 +31,8 @@ fn list_is_created_read_and_deleted() {
     let all = "10.0.0.1:8848\n10.0.0.2:8848\n[fe80::1]:9\n";
     assert_eq!(request(&server, "GET", list), reply(200, all));
     assert_eq!(request(&server, "POST", list), reply(200, all), "any method, as Nacos");
-    let told = send_ok(&server, "GET", &format!("{NODES}?product=shop&cluster=east"));
-    assert_eq!(told.text(), all);
+    let response = send_ok(&server, "GET", &format!("{NODES}?product=shop&cluster=east"));
+    assert_eq!(response.text(), all);
     let west = "product=shop,cluster=west not found.";
     assert_eq!(request(&server, "GET", "/shop/west"), reply(404, west));
     assert_eq!(request(&server, "GET", "/shop/east%2Cwest").0, 404);
@@ -47,11 +47,17 @@ fn list_is_created_read_and_deleted() {
     server.kill();
     server.start_again();
     assert_eq!(request(&server, "GET", list), reply(200, all), "after a crash");
-    let take = |ips: &str| format!("{NODES}?product=shop&cluster=east&ips={ips}");
-    let gone = "product=shop, cluster=east delete success.";
-    assert_eq!(request(&server, "DELETE", &take("10.0.0.1:8848,10.0.0.9")), reply(200, gone));
+    let delete_target = |ips: &str| format!("{NODES}?product=shop&cluster=east&ips={ips}");
+    let deleted = "product=shop, cluster=east delete success.";
+    assert_eq!(
+        request(&server, "DELETE", &delete_target("10.0.0.1:8848,10.0.0.9")),
+        reply(200, deleted)
+    );
     assert_eq!(request(&server, "GET", list), reply(200, "10.0.0.2:8848\n[fe80::1]:9\n"));
-    assert_eq!(request(&server, "DELETE", &take("10.0.0.2,%5Bfe80::1%5D:9")), reply(200, gone));
+    assert_eq!(
+        request(&server, "DELETE", &delete_target("10.0.0.2,%5Bfe80::1%5D:9")),
+        reply(200, deleted)
+    );
     assert_eq!(request(&server, "GET", list), reply(200, ""), "known, and of no servers");
 }
 
@@ -67,18 +73,21 @@ fn default_list_is_this_node_until_servers_are_added() {
     assert_eq!(send_ok(&server, "GET", "/nacos/serverlist").text(), "10.0.0.1:8848\n");
     let other = "product=nacos,cluster=other.html not found.";
     assert_eq!(request(&server, "GET", "/nacos/other.html"), reply(404, other));
-    let gone = "product=nacos, cluster=serverlist delete success.";
-    assert_eq!(request(&server, "DELETE", &format!("{NODES}?ips=10.0.0.1:8848")), reply(200, gone));
+    let deleted = "product=nacos, cluster=serverlist delete success.";
+    assert_eq!(
+        request(&server, "DELETE", &format!("{NODES}?ips=10.0.0.1:8848")),
+        reply(200, deleted)
+    );
     assert_eq!(send_ok(&server, "GET", "/nacos/serverlist").text(), own);
 }
 
 #[test]
 fn invalid_addresses_are_named_in_the_error() {
     let server = shared_server();
-    let lacking =
+    let missing =
         "Required request parameter 'ips' for method parameter type String is not present";
-    let answer = send(&server, "POST", NODES);
-    assert_eq!((answer.status, &answer.json()["message"]), (400, &lacking.into()));
+    let response = send(&server, "POST", NODES);
+    assert_eq!((response.status, &response.json()["message"]), (400, &missing.into()));
     let many = vec!["10.0.0.1"; 257].join(",");
     for (method, query, text) in [
         ("POST", "ips=", "ips must not be empty."),
@@ -102,15 +111,15 @@ fn invalid_addresses_are_named_in_the_error() {
 
 #[test]
 fn lists_are_public_but_writes_require_an_administrator() {
-    let town = AuthServer::start();
-    let mut http = RawConnection::connect(&town.server);
+    let auth = AuthServer::start();
+    let mut http = RawConnection::connect(&auth.server);
     let put = format!("{NODES}?product=shop&ips=10.0.0.1");
-    let writer = town.user("writer", "public:*:*", "rw");
+    let writer = auth.user("writer", "public:*:*", "rw");
     for lines in [String::new(), format!("accessToken: {writer}\r\n")] {
         assert_eq!(http.request_with("POST", &put, &lines, b"").status, 403);
         assert_eq!(http.request_with("DELETE", &put, &lines, b"").status, 403);
     }
-    let lines = format!("accessToken: {}\r\n", town.admin);
+    let lines = format!("accessToken: {}\r\n", auth.admin);
     assert_eq!(http.request_with("POST", &put, &lines, b"").status, 200);
     assert_eq!(http.request("GET", "/shop/serverlist").text(), "10.0.0.1:8848\n");
 }

@@ -1,4 +1,4 @@
-//! A data directory that is encrypted by the key of a key service (Kubernetes' KMS v2).
+//! Encryption of the data directory with a key from a key service (Kubernetes' KMS v2).
 
 use crate::wire::instances_file::{listed, register_and_save};
 use crate::wire::scheduled_backups as scheduled;
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A text that must not be on the disk.
+/// Must not appear on disk in plaintext.
 const SECRET: &str = "a-very-secret-password";
 
 /// A mock KMS whose keys are numbers. It "encrypts" by adding the key, which is enough to
@@ -85,8 +85,8 @@ fn collect_leaks(dir: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
         if path.is_dir() {
             collect_leaks(&path, secrets, found);
         } else if let Ok(bytes) = fs::read(&path) {
-            let shows = |secret: &&[u8]| bytes.windows(secret.len()).any(|part| part == *secret);
-            if secrets.iter().any(shows) {
+            let contains = |secret: &&[u8]| bytes.windows(secret.len()).any(|part| part == *secret);
+            if secrets.iter().any(contains) {
                 found.push(path);
             }
         }
@@ -147,7 +147,7 @@ fn directory_and_backup_contain_no_plaintext() {
     server.terminate();
     // The backup is decrypted with its own key, and restored into an encrypted or a plaintext
     // directory.
-    for (name, settings, flag, is_shown) in [
+    for (name, settings, flag, is_plaintext) in [
         ("configured", &*setting, None, false),
         ("unconfigured", "", None, false),
         ("plain", "", Some("--plaintext"), true),
@@ -159,7 +159,11 @@ fn directory_and_backup_contain_no_plaintext() {
             ["restore", backup.to_str().unwrap()].into_iter().chain(flag).collect();
         tool(&target, &arguments).expect_ok();
         tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
-        assert_eq!(!leaking_files(&target, &[SECRET.as_bytes()]).is_empty(), is_shown, "{name}");
+        assert_eq!(
+            !leaking_files(&target, &[SECRET.as_bytes()]).is_empty(),
+            is_plaintext,
+            "{name}"
+        );
     }
 }
 
@@ -182,7 +186,7 @@ fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset()
     service.listen();
     tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
     tool(&dir, &["cluster", "reset"]).assert_exit(0, "previous data");
-    // As a reset leaves it when it is interrupted between its renames.
+    // The state that a reset leaves when interrupted between its renames.
     std::fs::rename(dir.join("raft"), dir.join("raft.reset")).expect("rename");
     tool(&dir, &["cluster", "reset"]).expect_ok();
     assert!(dir.join("raft/data.key").exists());
@@ -219,8 +223,8 @@ fn a_damaged_key_file_blocks_no_restore_or_reset_and_never_disables_encryption()
         tool(&dir, &["cluster", "reset"]).assert_exit(0, "only with nacre.data.kms");
     }
     server.respawn();
-    let ended = server.wait_exit(nacre_testkit::wait::WAIT);
-    assert_eq!(ended.and_then(|status| status.code()), Some(5), "{}", server.log_tail());
+    let exit = server.wait_exit(nacre_testkit::wait::WAIT);
+    assert_eq!(exit.and_then(|status| status.code()), Some(5), "{}", server.log_tail());
     server.add_arguments(&["-D", &service.setting()]);
     server.start_again();
     publish(&server);
@@ -253,9 +257,9 @@ fn plaintext_directory_is_encrypted_at_startup() {
     let scratch = scratch("at-rest-later");
     let service = MockKms::start(scratch.path());
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let made =
+    let response =
         crate::wire::auth::post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
-    assert_eq!(made.status, 200, "{}", made.text());
+    assert_eq!(response.status, 200, "{}", response.text());
     let token = crate::wire::auth::log_in(&server, "nacos", "first-secret");
     let path = format!("{CONFIG}&content={SECRET}");
     assert_eq!(crate::wire::auth::send(&server, "POST", &path, "", &token).status, 200);

@@ -95,37 +95,37 @@ const QUERY: &str = "namespaceId=dev&tenant=dev&group=G&groupName=G&dataId=d&con
 #[test]
 fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let proxy = ["-D", "nacre.http.trusted-proxies=127.0.0.1"];
-    let town = AuthServer::start_with(&[&JSON_LOG[..], &proxy].concat());
-    let reader = town.user("reader", "dev:*:*", "r");
-    let mut records = Records::from_now(&town.server);
-    let (mut http, mut walked) = (RawConnection::connect(&town.server), 0);
+    let auth = AuthServer::start_with(&[&JSON_LOG[..], &proxy].concat());
+    let reader = auth.user("reader", "dev:*:*", "r");
+    let mut records = Records::from_now(&auth.server);
+    let (mut http, mut checked) = (RawConnection::connect(&auth.server), 0);
     for (index, row) in rows().iter().enumerate() {
         // One address alone would reach the rate limit.
         let from = format!("192.0.2.{}", index % 200);
         for method in methods(row.verb) {
             let target = format!("{}?{QUERY}&username=other", row.path_with("/nacos"));
-            for (user, token) in [("reader", &reader), ("nacos", &town.admin)] {
+            for (user, token) in [("reader", &reader), ("nacos", &auth.admin)] {
                 let headers = format!("accessToken: {token}\r\nX-Forwarded-For: {from}\r\n");
                 let status = http.request_with(method, &target, &headers, b"").status;
-                let found = records.take();
-                let context = format!("{method} {} by {user}: {status} {found:?}", row.path);
+                let entries = records.take();
+                let context = format!("{method} {} by {user}: {status} {entries:?}", row.path);
                 let is_heartbeat = row.path.ends_with("/beat") && user == "nacos";
                 let is_first_admin = row.path.ends_with("/admin");
                 if !(writes(row, method) || is_first_admin) || is_heartbeat {
-                    assert!(found.is_empty(), "{context}");
+                    assert!(entries.is_empty(), "{context}");
                     continue;
                 }
-                let [record] = &found[..] else { panic!("{context}") };
+                let [record] = &entries[..] else { panic!("{context}") };
                 assert_eq!(record["what"], format!("{method} {}", row.path), "{context}");
                 assert_eq!(record["user"], if is_first_admin { "" } else { user }, "{context}");
                 assert_eq!(record["from"], from, "{context}");
                 assert_eq!(record["peer"], "127.0.0.1", "{context}");
                 assert_eq!(record["result"] == "denied", status == 403, "{context}");
-                walked += 1;
+                checked += 1;
             }
         }
     }
-    assert!(walked > 200, "{walked}");
+    assert!(checked > 200, "{checked}");
 }
 
 #[test]
@@ -189,10 +189,10 @@ fn an_import_has_a_record_for_each_config() {
 
 #[test]
 fn sdk_writes_are_recorded_and_have_an_author() {
-    let town = AuthServer::start_with(&JSON_LOG);
+    let auth = AuthServer::start_with(&JSON_LOG);
     let (writer, reader) =
-        (town.user("writer", "dev:*:*", "rw"), town.user("reader", "dev:*:*", "r"));
-    let mut records = Records::from_now(&town.server);
+        (auth.user("writer", "dev:*:*", "rw"), auth.user("reader", "dev:*:*", "r"));
+    let mut records = Records::from_now(&auth.server);
     let config = json!({"tenant": "dev", "group": "G", "dataId": "d", "content": "hidden"});
     let instance = json!({
         "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
@@ -203,7 +203,7 @@ fn sdk_writes_are_recorded_and_have_an_author() {
         ("ConfigRemoveRequest", &config, "config.delete", "dev:G:config/d"),
         ("PersistentInstanceRequest", &instance, "instance.register", "dev:G:naming/s"),
     ] {
-        let client = client(&town.server);
+        let client = client(&auth.server);
         grpc(&client, kind, body, &[("accessToken", &writer)]);
         records.expect(&json!({"user": "writer", "operation": operation, "object": object}));
         grpc(&client, kind, body, &[("accessToken", &reader)]);
@@ -211,10 +211,10 @@ fn sdk_writes_are_recorded_and_have_an_author() {
         grpc(&client, kind, body, &[("username", "reader"), ("password", "hidden")]);
         records.expect(&json!({"user": "", "object": object, "result": "denied"}));
     }
-    grpc(&client(&town.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
+    grpc(&client(&auth.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
     records.expect(&json!({"what": "InstanceRequest", "result": "denied"}));
     let path = "/nacos/v3/admin/cs/history/list?namespaceId=dev&groupName=G&dataId=d";
-    let history = town.send("GET", path, "", &town.admin).json();
+    let history = auth.send("GET", path, "", &auth.admin).json();
     let rows = history["data"]["pageItems"].as_array().expect("rows");
     assert_eq!(rows.iter().map(|row| &row["srcUser"]).collect::<Vec<_>>(), ["writer", "writer"]);
 }
@@ -224,7 +224,7 @@ fn call_typed(server: &Server, path: &str, message: &[u8], token: &str) {
     const HEADERS: u8 = 1;
     const END_STREAM: u8 = 1;
     const END_HEADERS: u8 = 4;
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).expect("connect");
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).expect("connect");
     let headers = header_block_with(path, &[("accesstoken", token)]);
     let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
     peer.send_frame(HEADERS, END_HEADERS, 1, &headers).expect("send the headers");
@@ -242,9 +242,9 @@ fn typed_writes_are_recorded() {
         Instance { ip: "127.0.0.1".into(), port: 1, persistent: true, ..Default::default() };
     let register =
         RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
-    let (town, open) = (AuthServer::start_with(&JSON_LOG), Server::start_with(&JSON_LOG));
-    let reader = town.user("reader", "dev:*:*", "r");
-    let (mut records, mut anonymous) = (Records::from_now(&town.server), Records::from_now(&open));
+    let (auth, open) = (AuthServer::start_with(&JSON_LOG), Server::start_with(&JSON_LOG));
+    let reader = auth.user("reader", "dev:*:*", "r");
+    let (mut records, mut anonymous) = (Records::from_now(&auth.server), Records::from_now(&open));
     for (path, message, object) in [
         ("/nacre.config.v1.ConfigService/PublishConfig", publish.encode_to_vec(), "dev:G:config/d"),
         (
@@ -253,9 +253,9 @@ fn typed_writes_are_recorded() {
             "dev:G:naming/s",
         ),
     ] {
-        call_typed(&town.server, path, &message, &town.admin);
+        call_typed(&auth.server, path, &message, &auth.admin);
         records.expect(&json!({"api": "typed", "user": "nacos", "object": object, "result": "ok"}));
-        call_typed(&town.server, path, &message, &reader);
+        call_typed(&auth.server, path, &message, &reader);
         records.expect(&json!({"user": "reader", "object": object, "result": "denied"}));
         call_typed(&open, path, &message, "");
         anonymous.expect(&json!({"api": "typed", "peer": "127.0.0.1", "object": object}));
@@ -284,18 +284,18 @@ fn disabling_the_audit_log_is_recorded() {
 
 #[test]
 fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
-    let town = AuthServer::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&town.server);
+    let auth = AuthServer::start_with(&JSON_LOG);
+    let mut records = Records::from_now(&auth.server);
     let suppressed = r#"nacre_audit_records_total{outcome="suppressed"}"#;
-    let (mut http, mut sent) = (RawConnection::connect(&town.server), 0);
+    let (mut http, mut sent) = (RawConnection::connect(&auth.server), 0);
     until("records are suppressed", || {
         (0..100).for_each(|_| assert_eq!(http.request("DELETE", CONFIGS).status, 403));
         sent += 100;
-        metric(&town.server, suppressed) > 0.0
+        metric(&auth.server, suppressed) > 0.0
     });
-    assert_eq!(records.take().len() + metric(&town.server, suppressed) as usize, sent);
+    assert_eq!(records.take().len() + metric(&auth.server, suppressed) as usize, sent);
     assert_eq!(
-        send(&town.server, "DELETE", &format!("{CONFIGS}&accessToken={}", town.admin)).status,
+        send(&auth.server, "DELETE", &format!("{CONFIGS}&accessToken={}", auth.admin)).status,
         200
     );
     records.expect(&json!({"operation": "config.delete", "user": "nacos"}));
@@ -303,14 +303,14 @@ fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
 
 #[test]
 fn logins_and_credential_baselines_are_not_recorded() {
-    let town = AuthServer::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&town.server);
+    let auth = AuthServer::start_with(&JSON_LOG);
+    let mut records = Records::from_now(&auth.server);
     for path in ["/nacos/v1/auth/login", "/nacos/v3/auth/user/login"] {
-        assert_eq!(town.send("POST", path, "username=hidden&password=x", "").status, 403);
-        assert_eq!(town.send("POST", path, "username=hidden", "a.b.c").status, 403);
+        assert_eq!(auth.send("POST", path, "username=hidden&password=x", "").status, 403);
+        assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);
     }
     assert!(records.take().is_empty());
     // The baselines of the first administrator were proposed before this write.
-    town.user("reader", "dev:*:*", "r");
-    assert!(!town.server.log().contains("switch/batch"), "{}", town.server.log());
+    auth.user("reader", "dev:*:*", "r");
+    assert!(!auth.server.log().contains("switch/batch"), "{}", auth.server.log());
 }

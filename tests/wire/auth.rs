@@ -24,13 +24,12 @@ impl AuthServer {
         Self::start_with(&[])
     }
 
-    /// Starts the server with extra arguments.
     pub fn start_with(more: &[&str]) -> Self {
         let arguments = [&["-D", "nacos.core.auth.enabled=true"], more].concat();
         let server = Server::start_with(&arguments);
-        let made = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
-        assert_eq!(made.status, 200, "{}", made.text());
-        assert_eq!(made.json()["data"]["username"], "nacos");
+        let response = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
+        assert_eq!(response.status, 200, "{}", response.text());
+        assert_eq!(response.json()["data"]["username"], "nacos");
         let admin = log_in(&server, "nacos", "first-secret");
         Self { server, admin }
     }
@@ -103,18 +102,18 @@ fn grpc_and_http_enforce_permissions() {
         (vec![("accessToken", "forged")], "Code: 401, Message: token invalid!."),
         (vec![("accessToken", &*dev)], FORBIDDEN),
     ] {
-        let refused = grpc(&client, "ConfigPublishRequest", &publish, &headers);
+        let rejected = grpc(&client, "ConfigPublishRequest", &publish, &headers);
         let expected =
             json!({"resultCode": 500, "errorCode": 403, "message": text, "success": false});
-        assert_eq!(refused, expected, "{headers:?}");
+        assert_eq!(rejected, expected, "{headers:?}");
     }
-    let done = grpc(&client, "ConfigPublishRequest", &publish, &[("accessToken", admin)]);
-    assert_eq!(done["resultCode"], 200, "{done}");
-    let found = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
-    assert_eq!(found["content"], "x", "{found}");
+    let published = grpc(&client, "ConfigPublishRequest", &publish, &[("accessToken", admin)]);
+    assert_eq!(published["resultCode"], 200, "{published}");
+    let queried = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
+    assert_eq!(queried["content"], "x", "{queried}");
     let other = json!({"dataId": "d", "group": "G", "tenant": "prod"});
-    let crossed = grpc(&client, "ConfigQueryRequest", &other, &[("accessToken", &dev)]);
-    assert_eq!(crossed["message"], FORBIDDEN);
+    let cross_namespace = grpc(&client, "ConfigQueryRequest", &other, &[("accessToken", &dev)]);
+    assert_eq!(cross_namespace["message"], FORBIDDEN);
     // HTTP enforces the same permissions.
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     assert_eq!(http::send(server, "GET", list).status, 403);
@@ -122,8 +121,8 @@ fn grpc_and_http_enforce_permissions() {
     assert_eq!(send(server, "GET", list, "", &dev).status, 200);
     assert_eq!(http::send(server, "GET", &format!("{list}&accessToken={dev}")).status, 200);
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=dev&ip=192.0.2.9&port=1";
-    let refused = send(server, "POST", register, "", &dev);
-    assert_eq!((refused.status, &refused.json()["message"]), (403, &FORBIDDEN.into()));
+    let rejected = send(server, "POST", register, "", &dev);
+    assert_eq!((rejected.status, &rejected.json()["message"]), (403, &FORBIDDEN.into()));
     assert_eq!(send(server, "POST", register, "", admin).status, 200);
 }
 
@@ -134,17 +133,17 @@ fn per_request_password_authenticates() {
     auth.user("dev", "dev:*:*", "rw");
     let client = client_as(server, Profile::module("naming"));
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
-    let right = [("username", "dev"), ("password", "dev-pw")];
+    let valid = [("username", "dev"), ("password", "dev-pw")];
     for _ in 0..2 {
-        let answer = grpc(&client, "ServiceQueryRequest", &body, &right);
-        assert_eq!(answer["resultCode"], 200, "{answer}");
+        let response = grpc(&client, "ServiceQueryRequest", &body, &valid);
+        assert_eq!(response["resultCode"], 200, "{response}");
     }
     for wrong in [
         [("username", "dev"), ("password", "nacos")],
         [("username", "nobody"), ("password", "dev-pw")],
     ] {
-        let answer = grpc(&client, "ServiceQueryRequest", &body, &wrong);
-        assert_eq!((&answer["errorCode"], &answer["message"]), (&403.into(), &UNKNOWN.into()));
+        let response = grpc(&client, "ServiceQueryRequest", &body, &wrong);
+        assert_eq!((&response["errorCode"], &response["message"]), (&403.into(), &UNKNOWN.into()));
     }
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     let with = |password| format!("{list}&username=dev&password={password}");
@@ -161,9 +160,9 @@ fn user_changes_apply_immediately_and_survive_a_restart() {
     let bob = auth.user("bob", "dev:*:*", "rw");
     let page = "pageNo=1&pageSize=10";
     let users = send(&auth.server, "GET", &format!("/nacos/v3/auth/user/list?{page}"), "", &admin);
-    let shown = users.json();
-    assert_eq!(shown["data"]["totalCount"], 2);
-    assert!(!users.text().contains("$2a$"), "no hash leaves: {shown}");
+    let page_json = users.json();
+    assert_eq!(page_json["data"]["totalCount"], 2);
+    assert!(!users.text().contains("$2a$"), "no hash leaves: {page_json}");
     for (method, target, form) in [
         ("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", ""),
         ("POST", "/nacos/v3/auth/user", "username=x&password=y"),
@@ -171,8 +170,8 @@ fn user_changes_apply_immediately_and_survive_a_restart() {
         ("PUT", "/nacos/v3/auth/user", "username=nacos&newPassword=mine"),
         ("DELETE", "/nacos/v3/auth/user?username=nacos", ""),
     ] {
-        let refused = send(&auth.server, method, target, form, &bob);
-        assert_eq!(refused.status, 403, "{method} {target}: {}", refused.text());
+        let rejected = send(&auth.server, method, target, form, &bob);
+        assert_eq!(rejected.status, 403, "{method} {target}: {}", rejected.text());
     }
     let own =
         send(&auth.server, "PUT", "/nacos/v3/auth/user", "username=bob&newPassword=new", &bob);
@@ -184,8 +183,8 @@ fn user_changes_apply_immediately_and_survive_a_restart() {
     assert_eq!(send(&auth.server, "GET", list, "", &bob).status, 200);
     // The signing key survived the restart, so the old token is still valid.
     assert_eq!(send(&auth.server, "GET", list, "", &admin).status, 200);
-    let gone = send(&auth.server, "DELETE", "/nacos/v3/auth/role?role=of-bob", "", &admin);
-    assert_eq!(gone.status, 200, "{}", gone.text());
+    let deleted = send(&auth.server, "DELETE", "/nacos/v3/auth/role?role=of-bob", "", &admin);
+    assert_eq!(deleted.status, 200, "{}", deleted.text());
     assert_eq!(send(&auth.server, "GET", list, "", &bob).status, 403);
 }
 
@@ -207,15 +206,15 @@ fn authentication_bypass_attempts_fail() {
         "/nacos/v1/console/namespaces",
     ] {
         for line in ["", "user-agent: Nacos-Server\r\n", "serverIdentity: security\r\n"] {
-            let answer = RawConnection::connect(server).request_with("GET", target, line, b"");
-            assert!(matches!(answer.status, 403 | 404 | 501), "{target} {line}: {answer:?}");
-            assert!(!answer.text().contains("nacos\""), "{target}: {answer:?}");
+            let response = RawConnection::connect(server).request_with("GET", target, line, b"");
+            assert!(matches!(response.status, 403 | 404 | 501), "{target} {line}: {response:?}");
+            assert!(!response.text().contains("nacos\""), "{target}: {response:?}");
         }
     }
     // A request that came through a proxy is not local.
     let first = "x-forwarded-for: 127.0.0.1\r\n";
-    let answer = send_with(server, "POST", "/nacos/v3/auth/user/admin", first, b"password=x");
-    assert_eq!(answer.status, 403);
+    let response = send_with(server, "POST", "/nacos/v3/auth/user/admin", first, b"password=x");
+    assert_eq!(response.status, 403);
     // Requests that name a permitted resource in one parameter and another resource in a second
     // one.
     let bob = auth.user("bob", "dev:G:naming/mine", "r");
@@ -241,25 +240,26 @@ fn password_guessing_is_throttled() {
     let server = &auth.server;
     let guess = || {
         let form = "username=nacos&password=guess";
-        let answer = post(server, "/nacos/v1/auth/users/login", form, "");
-        assert_eq!(answer.status, 403, "{}", answer.text());
-        answer.text().to_owned()
+        let response = post(server, "/nacos/v1/auth/users/login", form, "");
+        assert_eq!(response.status, 403, "{}", response.text());
+        response.text().to_owned()
     };
     // Ten attempts are allowed at once, and one more every three seconds. On a slow machine
     // comparing passwords takes so long that some later ones are allowed too.
     let texts: Vec<_> = (0..10).map(|_| guess()).collect();
     assert!(texts.iter().all(|text| text.contains("User not found")), "{texts:?}");
-    let is_slowed = (0..60).any(|_| guess().contains("too many failed logins"));
-    assert!(is_slowed, "as many as one likes");
+    let is_throttled = (0..60).any(|_| guess().contains("too many failed logins"));
+    assert!(is_throttled, "as many as one likes");
 }
 
-/// The key that signs tokens exists by then, although no login was required before.
+/// The signing key exists as soon as the server is ready, even if authentication was disabled
+/// before.
 #[test]
 fn ready_server_accepts_logins_immediately() {
     let home = Directory::new("first-login");
     let open = Server::start_in(home.clone(), &["-D", "nacos.core.auth.enabled=false"], &[]);
-    let made = post(&open, "/nacos/v3/auth/user/admin", "password=first-secret", "");
-    assert_eq!(made.json()["code"], 0, "{}", made.text());
+    let response = post(&open, "/nacos/v3/auth/user/admin", "password=first-secret", "");
+    assert_eq!(response.json()["code"], 0, "{}", response.text());
     drop(open);
     let guarded = Server::start_in(home, &["-D", "nacos.core.auth.enabled=true"], &[]);
     log_in(&guarded, "nacos", "first-secret");
@@ -270,9 +270,9 @@ fn any_login_succeeds_if_authentication_is_disabled() {
     let server = &shared_server();
     let form = "username=any&password=thing";
     for target in ["/nacos/v1/auth/login", "/nacos/v1/auth/users/login"] {
-        let answer = post(server, target, form, "");
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        assert_eq!(answer.json()["accessToken"], "AUTH_DISABLED");
+        let response = post(server, target, form, "");
+        assert_eq!(response.status, 200, "{}", response.text());
+        assert_eq!(response.json()["accessToken"], "AUTH_DISABLED");
     }
 }
 
@@ -283,16 +283,16 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     let dev = auth.user("dev", "dev:*:*", "rw");
     let AuthServer { server, admin } = &auth;
     let configs = "/nacos/v1/cs/configs";
-    for space in ["dev", "prod"] {
-        let path = format!("{configs}?dataId=d&group=G&tenant={space}&content=x");
+    for namespace in ["dev", "prod"] {
+        let path = format!("{configs}?dataId=d&group=G&tenant={namespace}&content=x");
         assert_eq!(send(server, "POST", &path, "", admin).text(), "true");
     }
-    let crossed = format!("{configs}?dataId=d&group=G&tenant=prod");
-    assert_eq!(send(server, "GET", &crossed, "", &dev).status, 403);
+    let prod_config = format!("{configs}?dataId=d&group=G&tenant=prod");
+    assert_eq!(send(server, "GET", &prod_config, "", &dev).status, 403);
     // Two parameters for the namespace: the one that is authorized is the one that is read.
-    let both = format!("{crossed}&namespaceId=dev");
+    let both = format!("{prod_config}&namespaceId=dev");
     assert_eq!(send(server, "GET", &both, "", &dev).status, 200);
-    let record = |space: &str| format!("d%02G%020%02{space}%01");
+    let record = |namespace: &str| format!("d%02G%020%02{namespace}%01");
     let poll = |records: &str, token: &str| {
         let lines = "content-type: application/x-www-form-urlencoded\r\n\
                      Long-Pulling-Timeout: 30000\r\n";
@@ -307,11 +307,11 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     let all = record("prod") + &record("dev");
     assert_eq!(poll(&all, &dev).text(), "d%02G%02dev%01\n", "the rest is left out");
     assert_eq!(poll(&all, admin).text(), "d%02G%02prod%01d%02G%02dev%01\n");
-    let began = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     for token in ["", &*dev] {
         assert_eq!(poll(&record("prod"), token).status, 403);
     }
-    assert_lasted(began.elapsed(), std::time::Duration::from_secs(2)); // 1 s delay each
+    assert_lasted(started_at.elapsed(), std::time::Duration::from_secs(2)); // 1 s delay each
     // A row id contains no namespace: the namespace of the row is authorized, not the `tenant`
     // sent.
     let list = "/nacos/v3/admin/cs/config/list?namespaceId=prod";
@@ -319,7 +319,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     let id = page["data"]["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     let delete = format!("{configs}?delType=ids&ids={id}&tenant=dev");
     assert_eq!(send(server, "DELETE", &delete, "", &dev).status, 403);
-    assert_eq!(send(server, "GET", &crossed, "", admin).text(), "x");
+    assert_eq!(send(server, "GET", &prod_config, "", admin).text(), "x");
     assert_eq!(send(server, "GET", list, "", &dev).status, 403, "administrators'");
 }
 
@@ -336,8 +336,9 @@ fn names_of_external_users_have_no_local_password() {
 #[test]
 fn a_control_character_in_a_name_is_reported_as_such() {
     let auth = AuthServer::start();
-    let answer = auth.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &auth.admin);
-    assert!(answer.text().contains("contains a control character"), "{}", answer.text());
+    let response =
+        auth.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &auth.admin);
+    assert!(response.text().contains("contains a control character"), "{}", response.text());
 }
 
 #[test]

@@ -61,13 +61,13 @@ fn forged_tokens_are_rejected() {
     let client = client_as(&auth.server, Profile::module("config"));
     let body = json!({"tenant": "dev", "group": "G", "dataId": "d"});
     for token in &tokens {
-        let answer = auth.send("GET", LIST, "", token);
-        assert!(is_denied(&answer), "{token}: {}", answer.text());
-        assert!(answer.text().contains("Code: 401"), "{token}: {}", answer.text());
+        let response = auth.send("GET", LIST, "", token);
+        assert!(is_denied(&response), "{token}: {}", response.text());
+        assert!(response.text().contains("Code: 401"), "{token}: {}", response.text());
         let bearer = format!("Bearer {token}");
         for header in [("accessToken", &**token), ("Authorization", &*bearer)] {
-            let answer = grpc(&client, "ConfigQueryRequest", &body, &[header]);
-            assert_eq!(answer["errorCode"], 403, "{token}: {answer}");
+            let response = grpc(&client, "ConfigQueryRequest", &body, &[header]);
+            assert_eq!(response["errorCode"], 403, "{token}: {response}");
         }
     }
     assert_eq!(auth.send("GET", LIST, "", &auth.admin).status, 200);
@@ -79,8 +79,8 @@ fn no_default_password_exists() {
     for password in ["nacos", "", "admin", "123456"] {
         for user in ["nacos", "admin", "root", "ldap", "LDAP_nacos"] {
             let form = format!("username={user}&password={password}");
-            let answer = post(&server, "/nacos/v1/auth/users/login", &form, "");
-            assert_eq!(answer.status, 403, "{user}/{password}: {}", answer.text());
+            let response = post(&server, "/nacos/v1/auth/users/login", &form, "");
+            assert_eq!(response.status, 403, "{user}/{password}: {}", response.text());
         }
     }
     let state = http::send(&server, "GET", "/nacos/v3/admin/core/state").json();
@@ -100,17 +100,18 @@ fn disabled_authentication_is_reported_by_a_metric() {
 #[test]
 fn first_administrator_is_created_only_once() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let made: Vec<Response> = std::thread::scope(|scope| {
-        let ask = || post(&server, "/nacos/v3/auth/user/admin", "", "");
-        let asked: Vec<_> = (0..4).map(|_| scope.spawn(ask)).collect();
-        asked.into_iter().map(|thread| thread.join().expect("an answer")).collect()
+    let responses: Vec<Response> = std::thread::scope(|scope| {
+        let create = || post(&server, "/nacos/v3/auth/user/admin", "", "");
+        let threads: Vec<_> = (0..4).map(|_| scope.spawn(create)).collect();
+        threads.into_iter().map(|thread| thread.join().expect("an answer")).collect()
     });
-    let codes: Vec<_> = made.iter().map(|answer| answer.json()["code"].clone()).collect();
+    let codes: Vec<_> = responses.iter().map(|response| response.json()["code"].clone()).collect();
     assert_eq!(codes.iter().filter(|code| **code == 0).count(), 1, "{codes:?}");
     assert_eq!(codes.iter().filter(|code| **code == 409).count(), 3, "{codes:?}");
-    let winner = made.iter().find(|answer| answer.json()["code"] == 0).expect("counted above");
+    let winner =
+        responses.iter().find(|response| response.json()["code"] == 0).expect("counted above");
     let password = winner.json()["data"]["password"].as_str().expect("a password").to_owned();
-    let has = |is: fn(&u8) -> bool| password.as_bytes().iter().any(is);
+    let has = |predicate: fn(&u8) -> bool| password.as_bytes().iter().any(predicate);
     assert!(password.len() == 8, "{password}");
     assert!(has(u8::is_ascii_lowercase) && has(u8::is_ascii_uppercase), "{password}");
     assert!(has(u8::is_ascii_digit) && has(|byte| b"!@#$%&".contains(byte)), "{password}");
@@ -129,27 +130,27 @@ fn credentials_are_accepted_in_query_body_and_headers() {
         let lines = format!("{form}{lines}");
         RawConnection::connect(&auth.server).request_with(method, target, &lines, body.as_bytes())
     };
-    let (user, word) = ("username=nacos", "password=first-secret");
+    let (user, password) = ("username=nacos", "password=first-secret");
     for path in ["/nacos/v1/auth/login", LOGIN, "/nacos/v3/auth/user/login"] {
         let token = format!("accessToken: {}\r\n", auth.admin);
         let bearer = format!("authorization: Bearer {}\r\n", auth.admin);
         let headers = "username: nacos\r\npassword: first-secret\r\n";
         for (query, lines, body) in [
-            (format!("?{user}&{word}"), "", String::new()),
-            (format!("?{user}"), "", word.to_owned()),
-            (String::new(), "", format!("{user}&{word}")),
+            (format!("?{user}&{password}"), "", String::new()),
+            (format!("?{user}"), "", password.to_owned()),
+            (String::new(), "", format!("{user}&{password}")),
             (String::new(), headers, String::new()),
             (String::new(), &token, String::new()),
             (String::new(), &bearer, String::new()),
             (format!("?accessToken={}", auth.admin), "", String::new()),
         ] {
-            let answer = login("POST", &format!("{path}{query}"), lines, &body);
-            assert_eq!(answer.status, 200, "{path}{query} {lines}: {}", answer.text());
-            let json = answer.json();
+            let response = login("POST", &format!("{path}{query}"), lines, &body);
+            assert_eq!(response.status, 200, "{path}{query} {lines}: {}", response.text());
+            let json = response.json();
             assert_eq!((&json["username"], &json["globalAdmin"]), (&"nacos".into(), &true.into()));
             assert_eq!(json["tokenTtl"], 18_000);
             let bearer = format!("Bearer {}", json["accessToken"].as_str().expect("a token"));
-            assert_eq!(answer.header("authorization"), Some(&*bearer));
+            assert_eq!(response.header("authorization"), Some(&*bearer));
         }
         for wrong in ["", "?username=nacos", "?username=nacos&password=x", "?username=a&password=b"]
         {
@@ -175,10 +176,13 @@ fn access_key_signatures_are_ignored() {
     ];
     let client = client(&auth.server);
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
-    let alone = grpc(&client, "ServiceQueryRequest", &body, &spas);
-    assert_eq!((&alone["errorCode"], &alone["message"]), (&403.into(), &UNKNOWN.into()));
-    let with = [&spas[..], &[("accessToken", &auth.admin)]].concat();
-    assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with)["resultCode"], 200);
+    let without_token = grpc(&client, "ServiceQueryRequest", &body, &spas);
+    assert_eq!(
+        (&without_token["errorCode"], &without_token["message"]),
+        (&403.into(), &UNKNOWN.into())
+    );
+    let with_token = [&spas[..], &[("accessToken", &auth.admin)]].concat();
+    assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with_token)["resultCode"], 200);
     let lines: String = spas.map(|(name, value)| format!("{name}: {value}\r\n")).concat();
     let get =
         |lines: &str| RawConnection::connect(&auth.server).request_with("GET", LIST, lines, b"");
@@ -193,13 +197,13 @@ fn each_scope_has_its_switch() {
     let admin = ("/nacos/v3/admin/ns/service/list", "nacos.core.auth.admin.enabled");
     let console = ("/nacos/v3/console/core/namespace/list", "nacos.core.auth.console.enabled");
     let scopes = [client, admin, console];
-    for on in scopes {
-        let set = scopes.map(|(_, key)| format!("{key}={}", key == on.1));
+    for enabled in scopes {
+        let set = scopes.map(|(_, key)| format!("{key}={}", key == enabled.1));
         let arguments: Vec<&str> = set.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
         let server = Server::start_with(&arguments);
         for (path, key) in scopes {
-            let answer = http::send(&server, "GET", path);
-            assert_eq!(is_denied(&answer), key == on.1, "{path}: {}", answer.text());
+            let response = http::send(&server, "GET", path);
+            assert_eq!(is_denied(&response), key == enabled.1, "{path}: {}", response.text());
         }
         let call = call(
             &client_as(&server, Profile::module("naming")),
@@ -207,11 +211,11 @@ fn each_scope_has_its_switch() {
             &json!({"namespace": "dev", "groupName": "G", "serviceName": "s"}),
         );
         let code = call.json().expect("JSON")["errorCode"].clone();
-        assert_eq!(code == 403, on == client, "{code}");
-        let elsewhere = "x-forwarded-for: 192.0.2.1\r\n";
+        assert_eq!(code == 403, enabled == client, "{code}");
+        let proxied = "x-forwarded-for: 192.0.2.1\r\n";
         let users = "/nacos/v3/auth/user/list?pageNo=1&pageSize=9";
-        let answer = RawConnection::connect(&server).request_with("GET", users, elsewhere, b"");
-        assert!(is_denied(&answer), "{on:?}: {}", answer.text());
+        let response = RawConnection::connect(&server).request_with("GET", users, proxied, b"");
+        assert!(is_denied(&response), "{enabled:?}: {}", response.text());
     }
 }
 
@@ -249,9 +253,9 @@ fn headers_and_path_spellings_do_not_bypass_authorization() {
                     "" => trick.to_owned(),
                     token => format!("{trick}accessToken: {token}\r\n"),
                 };
-                let answer =
+                let response =
                     RawConnection::connect(&auth.server).request_with(method, path, &lines, b"");
-                assert!(is_denied(&answer), "{method} {path} {lines}: {}", answer.text());
+                assert!(is_denied(&response), "{method} {path} {lines}: {}", response.text());
             }
         }
     }
@@ -277,9 +281,9 @@ fn headers_and_path_spellings_do_not_bypass_authorization() {
         "/nacos/v1/console/health/../../auth/users?pageNo=1&pageSize=9",
         "/v1/auth/users?pageNo=1&pageSize=9",
     ] {
-        let answer = auth.send("GET", path, "", &dev);
-        assert!(matches!(answer.status, 400 | 403 | 404 | 501), "{path}: {answer:?}");
-        assert!(!answer.text().contains("pageItems"), "{path}: {answer:?}");
+        let response = auth.send("GET", path, "", &dev);
+        assert!(matches!(response.status, 400 | 403 | 404 | 501), "{path}: {response:?}");
+        assert!(!response.text().contains("pageItems"), "{path}: {response:?}");
     }
 }
 
@@ -305,8 +309,8 @@ fn scanner_requests_do_not_reach_the_raft_log() {
         ("POST", "/nacos/v1/console/namespaces?customNamespaceId=x&namespaceName=x"),
         ("DELETE", "/nacos/v1/cs/configs?dataId=d&group=G"),
     ] {
-        let answer = send(&server, method, path, "", "");
-        assert!(matches!(answer.status, 403 | 404), "{method} {path}: {}", answer.text());
+        let response = send(&server, method, path, "", "");
+        assert!(matches!(response.status, 403 | 404), "{method} {path}: {}", response.text());
     }
     let client = client_as(&server, Profile::module("config"));
     let publish = json!({"tenant": "", "group": "G", "dataId": "d", "content": "x"});
@@ -342,20 +346,20 @@ impl IsolationFixture {
             "instance": {"ip": "192.0.2.1", "port": 1, "ephemeral": true},
         });
         let admin = [("accessToken", &*fixture.auth.admin)];
-        let done = grpc(&fixture.naming, "InstanceRequest", &register, &admin);
-        assert_eq!(done["resultCode"], 200, "{done}");
+        let response = grpc(&fixture.naming, "InstanceRequest", &register, &admin);
+        assert_eq!(response["resultCode"], 200, "{response}");
         fixture
     }
 
     fn publish(&self, tenant: &str, content: &str) {
         let body = json!({"tenant": tenant, "group": "G", "dataId": "d", "content": content});
         let admin = [("accessToken", &*self.auth.admin)];
-        let done = grpc(&self.config, "ConfigPublishRequest", &body, &admin);
-        assert_eq!(done["resultCode"], 200, "{done}");
+        let response = grpc(&self.config, "ConfigPublishRequest", &body, &admin);
+        assert_eq!(response["resultCode"], 200, "{response}");
     }
 
     fn try_grpc(&mut self, namespace: &str) {
-        let about = json!({
+        let body = json!({
             "tenant": namespace, "namespace": namespace, "namespaceId": namespace, "group": "G",
             "groupName": "G", "dataId": "d", "serviceName": SECRET, "pageNo": 1, "pageSize": 9,
             "subscribe": true, "listen": true, "watchType": "WATCH", "initializing": true,
@@ -374,21 +378,21 @@ impl IsolationFixture {
             (&self.naming, "SubscribeServiceRequest"),
             (&self.naming, "NamingFuzzyWatchRequest"),
         ] {
-            let answer = grpc(client, kind, &about, &[("accessToken", &self.dev)]);
+            let response = grpc(client, kind, &body, &[("accessToken", &self.dev)]);
             // A batch listen succeeds for the part in the user's own namespace.
             let own = kind == "ConfigBatchListenRequest";
-            assert!(own || answer["errorCode"] == 403, "{kind} {namespace:?}: {answer}");
-            self.received.push(answer.to_string());
+            assert!(own || response["errorCode"] == 403, "{kind} {namespace:?}: {response}");
+            self.received.push(response.to_string());
         }
     }
 
     fn try_http(&mut self, query: &str) {
         for path in ["/v1/ns/service/list", "/v1/ns/instance/list", "/v3/client/ns/instance/list"] {
-            let about = format!("{query}&serviceName={SECRET}&groupName=G&pageNo=1&pageSize=9");
-            let target = format!("/nacos{path}?{about}");
-            let answer = self.auth.send("GET", &target, "", &self.dev);
-            assert!(matches!(answer.status, 400 | 403), "{target}: {}", answer.text());
-            self.received.push(answer.text().to_owned());
+            let params = format!("{query}&serviceName={SECRET}&groupName=G&pageNo=1&pageSize=9");
+            let target = format!("/nacos{path}?{params}");
+            let response = self.auth.send("GET", &target, "", &self.dev);
+            assert!(matches!(response.status, 400 | 403), "{target}: {}", response.text());
+            self.received.push(response.text().to_owned());
         }
     }
 
@@ -436,6 +440,6 @@ fn namespaces_are_isolated() {
     let listen = json!({"listen": true, "configListenContexts": [
         {"tenant": "prod", "group": "G", "dataId": "d", "md5": "x"}]});
     let dev = [("accessToken", &*fixture.dev)];
-    let refused = grpc(&fixture.config, "ConfigBatchListenRequest", &listen, &dev);
-    assert_eq!((&refused["errorCode"], &refused["message"]), (&403.into(), &FORBIDDEN.into()));
+    let rejected = grpc(&fixture.config, "ConfigBatchListenRequest", &listen, &dev);
+    assert_eq!((&rejected["errorCode"], &rejected["message"]), (&403.into(), &FORBIDDEN.into()));
 }

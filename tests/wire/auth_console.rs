@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 const CONSOLE: &str = "/v3/console";
 
 impl AuthServer {
-    /// Sends a request to a path of the console.
     fn console(&self, method: &str, path: &str, token: &str) -> Response {
         self.send(method, &format!("{CONSOLE}/{path}"), "", token)
     }
@@ -19,7 +18,6 @@ impl AuthServer {
         response.json()["data"].take()
     }
 
-    /// Creates namespaces.
     fn create_namespaces(&self, ids: &[&str]) {
         for id in ids {
             let path = format!("core/namespace?customNamespaceId={id}&namespaceName={id}");
@@ -27,10 +25,9 @@ impl AuthServer {
         }
     }
 
-    /// The ids in the console's list of namespaces.
     fn namespace_ids(&self, token: &str) -> Vec<String> {
         let list = self.console_data("core/namespace/list", token);
-        let ids = list.as_array().expect("a list").iter().map(|space| &space["namespace"]);
+        let ids = list.as_array().expect("a list").iter().map(|namespace| &namespace["namespace"]);
         ids.map(|id| id.as_str().expect("an id").to_owned()).collect()
     }
 }
@@ -45,8 +42,8 @@ fn namespace_permissions_are_enforced() {
     let service = "ns/service?serviceName=s&groupName=G&namespaceId=dev";
     for path in [&format!("{config}&content=x"), service] {
         assert_eq!(auth.console("POST", path, &writer).status, 200, "{path}");
-        let refused = auth.console("POST", path, &reader);
-        assert_eq!((refused.status, &refused.json()["message"]), (403, &FORBIDDEN.into()));
+        let rejected = auth.console("POST", path, &reader);
+        assert_eq!((rejected.status, &rejected.json()["message"]), (403, &FORBIDDEN.into()));
     }
     for token in [&writer, &reader] {
         assert_eq!(auth.console_data(config, token)["content"], "x");
@@ -66,12 +63,12 @@ fn namespace_permissions_are_enforced() {
         );
         let path = "ns/service/list?namespaceId=dev&pageNo=1&pageSize=9";
         assert_eq!(auth.console_data(path, token)["totalCount"], 1);
-        for elsewhere in [config, service, path] {
-            let path = elsewhere.replace("dev", "prod");
+        for dev_path in [config, service, path] {
+            let path = dev_path.replace("dev", "prod");
             assert_eq!(auth.console("GET", &path, token).status, 403, "{path}");
         }
-        for of_administrators in ["core/namespace?namespaceId=dev", "core/cluster/nodes"] {
-            assert_eq!(auth.console("GET", of_administrators, token).status, 403);
+        for admin_path in ["core/namespace?namespaceId=dev", "core/cluster/nodes"] {
+            assert_eq!(auth.console("GET", admin_path, token).status, 403);
         }
     }
 }
@@ -131,10 +128,10 @@ fn cloning_requires_permissions_on_both_namespaces() {
     auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=of-both&resource=to:*:*&action=w");
     for api in [CONSOLE, "/nacos/v3/admin"] {
         for (token, status) in [(&source, 403), (&target, 403), (&both, 200)] {
-            let answer = clone(api, token);
-            assert_eq!(answer.status, status, "{api}: {}", answer.text());
+            let response = clone(api, token);
+            assert_eq!(response.status, status, "{api}: {}", response.text());
             if status == 200 {
-                assert_eq!(answer.json()["data"]["succCount"], 1, "{}", answer.text());
+                assert_eq!(response.json()["data"]["succCount"], 1, "{}", response.text());
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Users of an LDAP directory (`auth.md` 9): a real `slapd` on this machine.
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, log_in, post};
-use crate::wire::auth_outages::{arguments, hung_service, panicking};
+use crate::wire::auth_outages::{arguments, hung_service, server_with_failpoint};
 use crate::wire::support::*;
 use nacre_testkit::server::{Directory, free_port};
 use std::fs;
@@ -75,7 +75,6 @@ impl Slapd {
         Self::start_with("ldap", "")
     }
 
-    /// Starts `slapd` with this URL scheme and extra settings.
     pub fn start_with(scheme: &'static str, more: &str) -> Option<Self> {
         Self::start_with_entries(scheme, more, USERS_LDIF)
     }
@@ -113,10 +112,10 @@ impl Slapd {
         );
         let conf = home.path().join("slapd.conf");
         fs::write(&conf, settings).expect("write its settings");
-        let people = home.path().join("people.ldif");
-        fs::write(&people, entries).expect("write its people");
+        let ldif = home.path().join("people.ldif");
+        fs::write(&ldif, entries).expect("write its people");
         let mut add = Command::new("slapadd");
-        let added = add.arg("-q").arg("-f").arg(&conf).arg("-l").arg(&people).output();
+        let added = add.arg("-q").arg("-f").arg(&conf).arg("-l").arg(&ldif).output();
         let added = added.expect("run slapadd");
         assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
         let port = free_port();
@@ -201,8 +200,8 @@ fn ldap_users_log_in_alongside_local_users() {
     auth.admin_ok("POST", "/nacos/v3/auth/role", "role=dev&username=LDAP_bob");
     auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=dev&resource=dev:*:*&action=r");
     assert_eq!(auth.send("GET", list, "", &token).status, 200);
-    let each_time = format!("{list}&username=bob&password=bobs-own");
-    assert_eq!(auth.send("GET", &each_time, "", "").status, 200);
+    let with_password = format!("{list}&username=bob&password=bobs-own");
+    assert_eq!(auth.send("GET", &with_password, "", "").status, 200);
 
     // Users of the directory have no local password.
     for (user, password) in [
@@ -218,16 +217,16 @@ fn ldap_users_log_in_alongside_local_users() {
         ("twin", "twins"),
         ("uid=bob,ou=people,dc=example,dc=org", "bobs-own"),
     ] {
-        let refused = login(user, password);
-        assert_eq!(refused.status, 403, "{user}/{password}: {}", refused.text());
-        assert!(refused.text().contains(UNKNOWN), "{}", refused.text());
+        let rejected = login(user, password);
+        assert_eq!(rejected.status, 403, "{user}/{password}: {}", rejected.text());
+        assert!(rejected.text().contains(UNKNOWN), "{}", rejected.text());
     }
     for (method, form) in
         [("POST", "username=LDAP_eve&password=x"), ("PUT", "username=LDAP_bob&newPassword=x")]
     {
-        let refused = auth.send(method, "/nacos/v3/auth/user", form, &auth.admin);
-        assert_eq!(refused.status, 400, "{form}: {}", refused.text());
-        assert!(refused.text().contains("managed by the directory"), "{}", refused.text());
+        let rejected = auth.send(method, "/nacos/v3/auth/user", form, &auth.admin);
+        assert_eq!(rejected.status, 400, "{form}: {}", rejected.text());
+        assert!(rejected.text().contains("managed by the directory"), "{}", rejected.text());
     }
 
     // A user whom the directory has locked out does not block the logins of others.
@@ -236,9 +235,9 @@ fn ldap_users_log_in_alongside_local_users() {
 
     // The directory is down: local users can log in, others get a 503 and may try again.
     slapd.stop();
-    let away = login("twin", "x");
-    assert_eq!(away.status, 503, "{}", away.text());
-    assert!(away.text().contains("cannot be reached"), "{}", away.text());
+    let outage = login("twin", "x");
+    assert_eq!(outage.status, 503, "{}", outage.text());
+    assert!(outage.text().contains("cannot be reached"), "{}", outage.text());
     log_in(server, "nacos", "first-secret");
     assert_eq!(auth.send("GET", list, "", &token).status, 200, "a token needs no directory");
     slapd.start_again();
@@ -263,12 +262,12 @@ fn deleting_a_directory_user_revokes_its_tokens() {
 }
 
 #[test]
-fn only_the_password_extends_a_directory_user_s_token() {
+fn ldap_token_is_renewed_only_with_the_password() {
     let Some(slapd) = Slapd::start() else { return };
     let auth = start_server(&slapd);
     let login = |form: &str, token: &str| {
-        let answer = post(&auth.server, LOGIN, form, token).json();
-        answer["accessToken"].as_str().expect("a token").to_owned()
+        let response = post(&auth.server, LOGIN, form, token).json();
+        response["accessToken"].as_str().expect("a token").to_owned()
     };
     // Tokens of one user are equal if their expiry is.
     let first = log_in(&auth.server, "bob", "bobs-own");
@@ -305,7 +304,8 @@ fn the_template_of_nacos_2_0_replaces_the_search() {
 #[test]
 fn a_panic_in_the_ldap_client_fails_one_login() {
     let Some(slapd) = Slapd::start() else { return };
-    let server = panicking("ldap", &settings(&format!("ldap://127.0.0.1:{}", slapd.port)));
+    let server =
+        server_with_failpoint("ldap", &settings(&format!("ldap://127.0.0.1:{}", slapd.port)));
     assert_eq!(login_status(&server, "bob", "bobs-own"), 503);
     assert_eq!(login_status(&server, "bob", "bobs-own"), 200);
 }

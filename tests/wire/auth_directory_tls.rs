@@ -17,8 +17,8 @@ impl TestCa {
     /// `names` are written as OpenSSL does: `IP:127.0.0.1`, `DNS:localhost`.
     fn for_names(names: &str) -> Self {
         let home = Directory::new("authority");
-        let made = Self(home);
-        made.openssl(&[
+        let ca = Self(home);
+        ca.openssl(&[
             "req",
             "-x509",
             "-newkey",
@@ -33,7 +33,7 @@ impl TestCa {
             "-out",
             "ca.pem",
         ]);
-        made.openssl(&[
+        ca.openssl(&[
             "req",
             "-newkey",
             "rsa:2048",
@@ -46,8 +46,8 @@ impl TestCa {
             "own.csr",
         ]);
         let extensions = format!("subjectAltName={names}\n");
-        std::fs::write(made.path("names"), extensions).expect("write the names");
-        made.openssl(&[
+        std::fs::write(ca.path("names"), extensions).expect("write the names");
+        ca.openssl(&[
             "x509",
             "-req",
             "-in",
@@ -64,7 +64,7 @@ impl TestCa {
             "-out",
             "own.pem",
         ]);
-        made
+        ca
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -72,9 +72,9 @@ impl TestCa {
     }
 
     fn openssl(&self, arguments: &[&str]) {
-        let made = Command::new("openssl").args(arguments).current_dir(self.0.path()).output();
-        let made = made.expect("run openssl");
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        let output = Command::new("openssl").args(arguments).current_dir(self.0.path()).output();
+        let output = output.expect("run openssl");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
     /// The lines of `slapd.conf` that make it use this certificate.
@@ -134,9 +134,9 @@ fn ldaps_requires_a_trusted_certificate() {
             assert_ne!(login(&server, "bobs-own").status, 200, "{case}");
             server.log_tail().contains("invalid peer certificate")
         });
-        let refused = login(&server, "bobs-own");
-        assert_eq!(refused.status, 503, "{case}: {}", refused.text());
-        assert!(refused.text().contains("cannot be reached"), "{case}: {}", refused.text());
+        let rejected = login(&server, "bobs-own");
+        assert_eq!(rejected.status, 503, "{case}: {}", rejected.text());
+        assert!(rejected.text().contains("cannot be reached"), "{case}: {}", rejected.text());
     }
 }
 
@@ -145,29 +145,28 @@ const TLS_ONLY: &str = "security tls=1\n";
 
 #[test]
 fn start_tls_is_required_once_it_is_set() {
-    let authority = TestCa::for_names("IP:127.0.0.1");
-    let Some(slapd) = Slapd::start_with("ldap", &(authority.slapd_settings() + TLS_ONLY)) else {
+    let ca = TestCa::for_names("IP:127.0.0.1");
+    let Some(slapd) = Slapd::start_with("ldap", &(ca.slapd_settings() + TLS_ONLY)) else {
         return;
     };
     let Some(without_tls) = Slapd::start() else { return };
     let other = TestCa::for_names("IP:127.0.0.1");
-    for (port, authority, start_tls, status) in [
-        (slapd.port, &authority, true, 200),
-        (slapd.port, &authority, false, 503),
+    for (port, ca, start_tls, status) in [
+        (slapd.port, &ca, true, 200),
+        (slapd.port, &ca, false, 503),
         (slapd.port, &other, true, 503),
-        (without_tls.port, &authority, true, 503),
+        (without_tls.port, &ca, true, 503),
     ] {
         let setting = [format!("nacre.auth.ldap.start-tls={start_tls}")];
-        let server =
-            start_server_with(&format!("ldap://127.0.0.1:{port}"), Some(authority), &setting);
+        let server = start_server_with(&format!("ldap://127.0.0.1:{port}"), Some(ca), &setting);
         assert_eq!(login(&server, "bobs-own").status, status, "{}", server.log_tail());
     }
 }
 
 #[test]
 fn referrals_lead_only_to_listed_servers_over_tls() {
-    let authority = TestCa::for_names("IP:127.0.0.1");
-    let Some(secure) = Slapd::start_with("ldap", &(authority.slapd_settings() + TLS_ONLY)) else {
+    let ca = TestCa::for_names("IP:127.0.0.1");
+    let Some(secure) = Slapd::start_with("ldap", &(ca.slapd_settings() + TLS_ONLY)) else {
         return;
     };
     let Some(plain) = Slapd::start() else { return };
@@ -179,7 +178,7 @@ fn referrals_lead_only_to_listed_servers_over_tls() {
     for (listed, status) in [(url(secure.port), 200), (url(plain.port), 503), (String::new(), 403)]
     {
         let setting = [format!("nacre.auth.ldap.referral-urls={listed}")];
-        let server = start_server_with(&url(referring.port), Some(&authority), &setting);
+        let server = start_server_with(&url(referring.port), Some(&ca), &setting);
         assert_eq!(login(&server, "bobs-own").status, status, "{listed}: {}", server.log_tail());
     }
     assert!(unlisted.accept().is_err(), "nothing connects to a server that is not listed");

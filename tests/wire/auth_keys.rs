@@ -32,8 +32,8 @@ fn list(server: &Server, token: &str) -> Response {
 
 /// Whether the token is not signed with this server's key. (If it is signed but its user is
 /// unknown, the response reports a missing permission.)
-fn is_unknown(answer: &Response) -> bool {
-    answer.status == 403 && answer.text().contains("Code: 401")
+fn is_unknown(response: &Response) -> bool {
+    response.status == 403 && response.text().contains("Code: 401")
 }
 
 #[test]
@@ -43,26 +43,26 @@ fn signing_key_is_rotated_at_run_time() {
     let home = Directory::new("token-keys");
     write(&home, &STANDARD.encode(keys[0]));
     let server = Server::start_in(home.clone(), &[], &[]);
-    let made = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
-    assert_eq!(made.status, 200, "{}", made.text());
+    let response = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
+    assert_eq!(response.status, 200, "{}", response.text());
     // Every token signed with the key is valid, as among the servers of a Nacos cluster.
     assert_eq!(list(&server, &tokens[0]).status, 200);
     assert!(is_unknown(&list(&server, &tokens[1])));
-    let own = log_in(&server, "nacos", "first-secret");
+    let issued = log_in(&server, "nacos", "first-secret");
 
     write(&home, &STANDARD.encode(keys[1]));
     until("another key", || list(&server, &tokens[1]).status == 200);
     // On every core, and also for tokens that were used before.
     for _ in 0..8 {
-        assert!(is_unknown(&list(&server, &tokens[0])) && is_unknown(&list(&server, &own)));
+        assert!(is_unknown(&list(&server, &tokens[0])) && is_unknown(&list(&server, &issued)));
         assert_eq!(list(&server, &tokens[1]).status, 200);
     }
     until_metric(&server, r#"nacre_token_keys_total{outcome="taken"}"#, 1.0);
 
-    for (refused, bad) in ["c2hvcnQ=", "no Base64 at all!", ""].into_iter().enumerate() {
+    for (index, bad) in ["c2hvcnQ=", "no Base64 at all!", ""].into_iter().enumerate() {
         write(&home, bad);
         let series = r#"nacre_token_keys_total{outcome="refused"}"#;
-        until_metric(&server, series, refused as f64 + 1.0);
+        until_metric(&server, series, index as f64 + 1.0);
         assert_eq!(list(&server, &tokens[1]).status, 200, "the key before it counts on");
     }
     let log = fs::read_to_string(home.path().join("log")).expect("a log");
@@ -87,8 +87,8 @@ fn generated_key_is_stored_with_owner_only_access() {
     remove(&data.join("raft"));
     auth.server.start_again();
     until("a key", || !is_unknown(&list(&auth.server, &auth.admin)));
-    let answer = list(&auth.server, &auth.admin);
-    assert_eq!((answer.status, &answer.json()["message"]), (403, &FORBIDDEN.into()));
+    let response = list(&auth.server, &auth.admin);
+    assert_eq!((response.status, &response.json()["message"]), (403, &FORBIDDEN.into()));
 }
 
 fn remove(dir: &Path) {
@@ -123,9 +123,9 @@ fn token_cache_returns_the_same_token() {
     let auth = AuthServer::start_with(&["-D", cached]);
     let login = || {
         let form = "username=nacos&password=first-secret";
-        let answer = post(&auth.server, "/nacos/v1/auth/login", form, "");
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        let json = answer.json();
+        let response = post(&auth.server, "/nacos/v1/auth/login", form, "");
+        assert_eq!(response.status, 200, "{}", response.text());
+        let json = response.json();
         let ttl_s = json["tokenTtl"].as_u64().expect("a number");
         assert!((1_800..=18_000).contains(&ttl_s), "{ttl_s}");
         json["accessToken"].as_str().expect("a token").to_owned()

@@ -33,7 +33,6 @@ const ALL_CALLERS: [Caller; 5] = [
     Caller::Administrator,
 ];
 
-/// The token of each kind of caller.
 fn tokens(auth: &AuthServer) -> [(Caller, String); 5] {
     ALL_CALLERS.map(|caller| {
         let token = match caller {
@@ -105,22 +104,22 @@ fn every_grpc_request_checks_its_permission() {
     let tokens = tokens(&auth);
     let clients = ["naming", "config"]
         .map(|module| (module, client_as(&auth.server, Profile::module(module))));
-    let mut walked = 0;
+    let mut checked = 0;
     for kind in Kind::ALL.into_iter().filter(|kind| kind.has_request()) {
         let Some((module, body, writes)) = grpc_row(kind) else { continue };
         let name = kind.name();
-        let (_, client) = clients.iter().find(|known| known.0 == module).expect("a module");
+        let (_, client) = clients.iter().find(|entry| entry.0 == module).expect("a module");
         for (caller, token) in &tokens {
-            walked += 1;
-            let answer = grpc(client, name, &body, &[("accessToken", token)]);
-            let is_denied = answer["errorCode"] == 403;
-            assert_eq!(!is_denied, is_allowed(*caller, writes), "{name} by {caller:?}: {answer}");
+            checked += 1;
+            let response = grpc(client, name, &body, &[("accessToken", token)]);
+            let is_denied = response["errorCode"] == 403;
+            assert_eq!(!is_denied, is_allowed(*caller, writes), "{name} by {caller:?}: {response}");
             if !is_denied {
-                assert_ne!(answer["resultCode"], 500, "{name} by {caller:?}: {answer}");
+                assert_ne!(response["resultCode"], 500, "{name} by {caller:?}: {response}");
             }
         }
     }
-    assert!(walked >= 55, "{walked}");
+    assert!(checked >= 55, "{checked}");
     // Needs no login on purpose: it is the clients' keep-alive.
     let health = grpc(&clients[0].1, "HealthCheckRequest", &json!({}), &[]);
     assert_eq!(health["resultCode"], 200, "{health}");
@@ -159,7 +158,7 @@ fn is_open(path: &str) -> bool {
 }
 
 /// Routes with a resource of their own (`auth.md` 3.1): no permission on a namespace covers them.
-fn is_named(path: &str) -> bool {
+fn has_own_resource(path: &str) -> bool {
     const PARTS: [&str; 15] = [
         "/auth/",
         "/v1/console/",
@@ -177,11 +176,11 @@ fn is_named(path: &str) -> bool {
         "/v1/cmdb/",
         "/v0/",
     ];
-    const WHOLE: [&str; 3] = ["/v1/cs/capacity", "/v3/admin/cs/capacity", "/v1/cs/listener"];
+    const EXACT_PATHS: [&str; 3] = ["/v1/cs/capacity", "/v3/admin/cs/capacity", "/v1/cs/listener"];
     PARTS.iter().any(|part| path.contains(part))
         || path.contains("/ns/client")
         || path == "/v1/auth"
-        || WHOLE.contains(&path)
+        || EXACT_PATHS.contains(&path)
 }
 
 /// Routes that the console needs for every user, regardless of permissions.
@@ -222,7 +221,7 @@ fn expected(row: &Route, method: &str, caller: Caller) -> bool {
     match row.access {
         // Nacos requires no login here; nacre requires one, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
-        _ if is_named(row.path) => false,
+        _ if has_own_resource(row.path) => false,
         Some((Action::Read, _)) => is_allowed(caller, false),
         _ => is_allowed(caller, true),
     }
@@ -249,11 +248,11 @@ fn every_http_route_checks_its_permission() {
         let lines = if token.is_empty() { token } else { format!("accessToken: {token}\r\n") };
         (caller, lines, RawConnection::connect(&auth.server))
     });
-    let mut walked = 0;
+    let mut checked = 0;
     for row in rows() {
         for method in methods(row.verb) {
             for (caller, lines, http) in &mut connections {
-                walked += 1;
+                checked += 1;
                 let more = match row.path {
                     login if login.ends_with("/login") => LOGIN,
                     "/v1/cs/configs/listener" => POLLED,
@@ -275,7 +274,7 @@ fn every_http_route_checks_its_permission() {
             }
         }
     }
-    assert!(walked > 5 * 150, "{walked}");
+    assert!(checked > 5 * 150, "{checked}");
     // No denied request was executed: only the users that this test created exist.
     let users = auth.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &auth.admin);
     assert_eq!(users.json()["data"]["totalCount"], 4, "{}", users.text());

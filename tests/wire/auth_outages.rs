@@ -43,7 +43,7 @@ const PROVIDER_TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.e30.AAAA";
 const READ: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
 
 /// A node with authentication whose first operation of `component` panics.
-pub fn panicking(component: &str, settings: &[String]) -> Server {
+pub fn server_with_failpoint(component: &str, settings: &[String]) -> Server {
     let arguments = [arguments(settings), vec!["-D", "nacos.core.auth.enabled=true"]].concat();
     let environment = [("NACRE_FAILPOINT_PANIC", component)];
     let server = Server::start_in(Directory::new("server"), &arguments, &environment);
@@ -99,7 +99,7 @@ fn a_hung_provider_times_out_and_local_logins_work() {
 #[test]
 fn a_panic_in_the_provider_client_fails_one_request() {
     let (listener, port) = hung_service();
-    let server = panicking("oidc", &oidc_settings(port));
+    let server = server_with_failpoint("oidc", &oidc_settings(port));
     until("the panic is logged", || server.log_tail().contains("internal error in oidc"));
     log_in(&server, "nacos", "first-secret");
     accept(&listener);
@@ -109,7 +109,10 @@ fn a_panic_in_the_provider_client_fails_one_request() {
 fn a_panic_in_the_policy_client_denies_the_request() {
     let (listener, port) = hung_service();
     let address = format!("nacre.auth.ext-authz.address=http://127.0.0.1:{port}");
-    let server = panicking("policy", &[address, "nacre.auth.ext-authz.namespaces=shop".to_owned()]);
+    let server = server_with_failpoint(
+        "policy",
+        &[address, "nacre.auth.ext-authz.namespaces=shop".to_owned()],
+    );
     let admin = log_in(&server, "nacos", "first-secret");
     assert_eq!(send(&server, "GET", READ, "", &admin).status, 503);
     assert!(server.log_tail().contains("internal error in policy"));

@@ -25,14 +25,14 @@ fn register(writer: &Client, token: &str, service: &str, port: u16) {
     let mut body = service_body(service);
     body["type"] = "registerInstance".into();
     body["instance"] = json!({"ip": "192.0.2.1", "port": port, "ephemeral": true});
-    let done = grpc(writer, "InstanceRequest", &body, &[("accessToken", token)]);
-    assert_eq!(done["resultCode"], 200, "{done}");
+    let response = grpc(writer, "InstanceRequest", &body, &[("accessToken", token)]);
+    assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn publish(writer: &Client, token: &str, data_id: &str, content: &str) {
     let body = json!({"tenant": "dev", "group": "G", "dataId": data_id, "content": content});
-    let done = grpc(writer, "ConfigPublishRequest", &body, &[("accessToken", token)]);
-    assert_eq!(done["resultCode"], 200, "{done}");
+    let response = grpc(writer, "ConfigPublishRequest", &body, &[("accessToken", token)]);
+    assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn listen(client: &Client, token: &str, data_id: &str, md5: &str) -> Value {
@@ -47,8 +47,8 @@ fn port_of(push: &Push) -> Option<i64> {
 }
 
 fn wait_for_port(client: &Client, port: i64) {
-    let is_it = |push: &Push| push.kind == PUSH && port_of(push) == Some(port);
-    client.wait_push(WAIT, PUSH, is_it).unwrap_or_else(|error| panic!("port {port}: {error}"));
+    let is_match = |push: &Push| push.kind == PUSH && port_of(push) == Some(port);
+    client.wait_push(WAIT, PUSH, is_match).unwrap_or_else(|error| panic!("port {port}: {error}"));
 }
 
 fn wait_for_push(client: &Client, kind: &'static str) {
@@ -57,9 +57,9 @@ fn wait_for_push(client: &Client, kind: &'static str) {
 
 /// Asserts that no push of these kinds arrives, although other clients are notified.
 fn assert_no_push(clients: &[Client], kinds: &[&str]) {
-    let until = Instant::now() + QUIET;
-    while let Some(left) = until.checked_duration_since(Instant::now()) {
-        std::thread::sleep(left.min(Duration::from_millis(20)));
+    let deadline = Instant::now() + QUIET;
+    while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
+        std::thread::sleep(remaining.min(Duration::from_millis(20)));
         for client in clients {
             let pushes = client.drain_pushes();
             let pushes: Vec<_> =
@@ -91,8 +91,8 @@ impl Fixture {
     fn set_read_permission(&self, is_granted: bool) {
         let method = if is_granted { "POST" } else { "DELETE" };
         let target = "/nacos/v3/auth/permission?role=of-reader&resource=dev:*:*&action=r";
-        let done = self.auth.send(method, target, "", &self.auth.admin);
-        assert_eq!(done.status, 200, "{}", done.text());
+        let response = self.auth.send(method, target, "", &self.auth.admin);
+        assert_eq!(response.status, 200, "{}", response.text());
     }
 }
 
@@ -100,29 +100,29 @@ impl Fixture {
 fn subscribers_are_notified_only_while_permitted() {
     let fixture = Fixture::start();
     let writer = client(&fixture.auth.server);
-    let own = client(&fixture.auth.server);
+    let permitted = client(&fixture.auth.server);
     let readers = clients(&fixture.auth, "naming");
     register(&writer, &fixture.writer, "s", 1);
     let subscribe = |client: &Client, token: &str| {
-        let done =
+        let response =
             grpc(client, "SubscribeServiceRequest", &service_body("s"), &[("accessToken", token)]);
-        assert_eq!(done["resultCode"], 200, "{done}");
+        assert_eq!(response["resultCode"], 200, "{response}");
         wait_for_port(client, 1);
     };
     readers.iter().for_each(|reader| subscribe(reader, &fixture.reader));
-    subscribe(&own, &fixture.writer);
+    subscribe(&permitted, &fixture.writer);
 
     fixture.set_read_permission(false);
     register(&writer, &fixture.writer, "s", 2);
-    wait_for_port(&own, 2);
+    wait_for_port(&permitted, 2);
     assert_no_push(&readers, &[PUSH]);
-    let refused = grpc(
+    let rejected = grpc(
         &readers[0],
         "SubscribeServiceRequest",
         &service_body("s"),
         &[("accessToken", &fixture.reader)],
     );
-    assert_eq!(refused["errorCode"], 403, "{refused}");
+    assert_eq!(rejected["errorCode"], 403, "{rejected}");
 
     // Once the permission is back, the missed change is pushed without a new request.
     fixture.set_read_permission(true);
@@ -131,11 +131,11 @@ fn subscribers_are_notified_only_while_permitted() {
     readers.iter().for_each(|reader| wait_for_port(reader, 3));
 
     // A deleted user has no permission either.
-    let gone =
+    let deleted =
         fixture.auth.send("DELETE", "/nacos/v3/auth/user?username=reader", "", &fixture.auth.admin);
-    assert_eq!(gone.status, 200, "{}", gone.text());
+    assert_eq!(deleted.status, 200, "{}", deleted.text());
     register(&writer, &fixture.writer, "s", 4);
-    wait_for_port(&own, 4);
+    wait_for_port(&permitted, 4);
     assert_no_push(&readers, &[PUSH]);
     until_metric(&fixture.auth.server, "nacre_standing_withheld_total", 2.0 * CONNECTIONS as f64);
 }
@@ -144,24 +144,24 @@ fn subscribers_are_notified_only_while_permitted() {
 fn listeners_are_notified_only_while_permitted() {
     let fixture = Fixture::start();
     let writer = client_as(&fixture.auth.server, Profile::module("config"));
-    let own = client_as(&fixture.auth.server, Profile::module("config"));
+    let permitted = client_as(&fixture.auth.server, Profile::module("config"));
     let readers = clients(&fixture.auth, "config");
-    let everybody = || readers.iter().map(|reader| (reader, &fixture.reader));
-    for (client, token) in everybody().chain([(&own, &fixture.writer)]) {
+    let all_readers = || readers.iter().map(|reader| (reader, &fixture.reader));
+    for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
     }
     publish(&writer, &fixture.writer, "d", "one");
     readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
-    wait_for_push(&own, NOTIFY);
+    wait_for_push(&permitted, NOTIFY);
     // Without another listen the notification would be repeated.
-    for (client, token) in everybody().chain([(&own, &fixture.writer)]) {
+    for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
     }
 
     fixture.set_read_permission(false);
-    readers.iter().chain([&own]).for_each(|client| _ = client.drain_pushes());
+    readers.iter().chain([&permitted]).for_each(|client| _ = client.drain_pushes());
     publish(&writer, &fixture.writer, "d", "two");
-    wait_for_push(&own, NOTIFY);
+    wait_for_push(&permitted, NOTIFY);
     assert_no_push(&readers, &[NOTIFY]);
     assert_eq!(listen(&readers[0], &fixture.reader, "d", "")["errorCode"], 403);
 
@@ -188,16 +188,17 @@ fn long_polls_are_notified_only_while_permitted() {
         send_with(server, "POST", target, &lines, body.as_bytes())
     };
     std::thread::scope(|scope| {
-        let held: Vec<_> = [&fixture.reader, &fixture.reader, &fixture.writer]
+        let polls: Vec<_> = [&fixture.reader, &fixture.reader, &fixture.writer]
             .map(|token| scope.spawn(|| poll(token)))
             .into_iter()
             .collect();
-        until_metric(server, "nacre_config_long_polls", held.len() as f64);
+        until_metric(server, "nacre_config_long_polls", polls.len() as f64);
         fixture.set_read_permission(false);
         publish(&writer, &fixture.writer, "d", "two");
         let responses: Vec<_> =
-            held.into_iter().map(|poll| poll.join().expect("an answer")).collect();
-        let texts: Vec<_> = responses.iter().map(|answer| (answer.status, answer.text())).collect();
+            polls.into_iter().map(|poll| poll.join().expect("an answer")).collect();
+        let texts: Vec<_> =
+            responses.iter().map(|response| (response.status, response.text())).collect();
         assert_eq!(texts[..2], [(200, ""), (200, "")]);
         assert!(texts[2].0 == 200 && texts[2].1.contains("d%02G"), "{texts:?}");
     });
@@ -216,35 +217,35 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
         ("config", "ConfigFuzzyWatchRequest", "ConfigFuzzyWatchSyncRequest", CONFIG_CHANGE),
     ] {
         let writer = client_as(&fixture.auth.server, Profile::module(module));
-        let own = client_as(&fixture.auth.server, Profile::module(module));
+        let permitted = client_as(&fixture.auth.server, Profile::module(module));
         let readers = clients(&fixture.auth, module);
         let begin = |client: &Client, token: &str| {
-            let done = grpc(client, kind, &watch, &[("accessToken", token)]);
-            assert_eq!(done["resultCode"], 200, "{done}");
+            let response = grpc(client, kind, &watch, &[("accessToken", token)]);
+            assert_eq!(response["resultCode"], 200, "{response}");
             wait_for_push(client, sync);
         };
-        let make = |name: &str| match module {
+        let create = |name: &str| match module {
             "naming" => register(&writer, &fixture.writer, name, 1),
             _ => publish(&writer, &fixture.writer, name, "x"),
         };
         readers.iter().for_each(|reader| begin(reader, &fixture.reader));
-        begin(&own, &fixture.writer);
-        make("first");
+        begin(&permitted, &fixture.writer);
+        create("first");
         readers.iter().for_each(|reader| wait_for_push(reader, change));
-        wait_for_push(&own, change);
+        wait_for_push(&permitted, change);
 
         fixture.set_read_permission(false);
-        make("second");
-        wait_for_push(&own, change);
+        create("second");
+        wait_for_push(&permitted, change);
         assert_no_push(&readers, &[sync, change]);
 
         // The watch has ended: the client must start it again once it has the permission.
         fixture.set_read_permission(true);
-        make("third");
-        wait_for_push(&own, change);
+        create("third");
+        wait_for_push(&permitted, change);
         assert_no_push(&readers, &[sync, change]);
         readers.iter().for_each(|reader| begin(reader, &fixture.reader));
-        make("fourth");
+        create("fourth");
         readers.iter().for_each(|reader| wait_for_push(reader, change));
     }
 }
@@ -266,15 +267,14 @@ fn udp_pollers_are_notified_only_while_permitted() {
         assert!(receives_datagram(&socket), "one after the poll");
         socket
     });
-    let [reader, own] = &sockets;
+    let [reader, permitted] = &sockets;
     fixture.set_read_permission(false);
     register(&writer, &fixture.writer, "s", 2);
-    assert!(receives_datagram(own));
+    assert!(receives_datagram(permitted));
     reader.set_read_timeout(Some(QUIET)).expect("set a timeout");
     assert!(!receives_datagram(reader), "told without a right");
 }
 
-/// Whether a datagram arrives.
 fn receives_datagram(socket: &UdpSocket) -> bool {
     let mut bytes = [0; 65_536];
     socket.recv_from(&mut bytes).is_ok()

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// Concurrent writers; each publishes numbered configs in order, and its last number in a further
+/// Concurrent writers; each publishes numbered configs in order, and its last number in a marker
 /// config.
 const WRITERS: usize = 3;
 
@@ -20,14 +20,14 @@ fn config_client(server: &Server) -> Client {
 
 fn publish(client: &Client, data_id: &str, content: &str) {
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
-    let done = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
-    assert_eq!(done["resultCode"], 200, "{done}");
+    let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
+    assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn content(client: &Client, data_id: &str) -> Option<String> {
     let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
-    let found = call(client, "ConfigQueryRequest", &body).json().expect("JSON");
-    found["content"].as_str().map(str::to_owned)
+    let response = call(client, "ConfigQueryRequest", &body).json().expect("JSON");
+    response["content"].as_str().map(str::to_owned)
 }
 
 fn text(writer: usize, number: usize) -> String {
@@ -86,8 +86,8 @@ fn backup_under_load_is_a_consistent_snapshot() {
             restored_count >= before,
             "writer {writer}: {restored_count} of {before} acknowledged before"
         );
-        // A consistent snapshot has nothing after the last number. The writer's further config
-        // holds that number, or the one before it if its own update was still in progress.
+        // A consistent snapshot has nothing after the last number. The writer's marker config holds
+        // that number, or the previous one if the marker's update was still in progress.
         let last = content(&client, &format!("last-{writer}")).expect("a mark");
         let last: usize = last.parse().expect("a number");
         assert!(
@@ -138,16 +138,16 @@ fn offline_backup_works_and_corruption_is_detected() {
     let restored = scratch.path().join("restored");
     for name in ["state.nacre", "manifest.json"] {
         let path = backup.join(name);
-        let whole = fs::read(&path).expect("a file");
-        let mut flipped = whole.clone();
-        flipped[whole.len() / 2] ^= 1;
-        for wrong in [&flipped[..], &whole[..whole.len() / 2], b""] {
+        let original = fs::read(&path).expect("a file");
+        let mut flipped = original.clone();
+        flipped[original.len() / 2] ^= 1;
+        for wrong in [&flipped[..], &original[..original.len() / 2], b""] {
             fs::write(&path, wrong).expect("written");
             let output = restore(&backup, &restored);
             assert_eq!(output.exit, 1, "{name}: {}", output.text);
             assert!(!restored.join("raft").exists(), "nothing is made of it");
         }
-        fs::write(&path, whole).expect("written");
+        fs::write(&path, original).expect("written");
     }
     restore(scratch.path(), &restored).assert_exit(2, "is not a backup");
     restore(&backup, &data).assert_exit(1, "is not empty");

@@ -198,9 +198,9 @@ fn compressed_body_is_not_parsed_as_a_form() {
     let lines = "content-type: application/x-www-form-urlencoded\r\ncontent-encoding: gzip\r\n";
     for body in [&body[..], &body[..body.len() / 2], b"no gzip"] {
         let mut http = RawConnection::connect(&server);
-        let answer = http.request_with("POST", "/nacos/v1/ns/instance", lines, body);
-        assert_eq!(answer.status, 400, "{answer:?}");
-        assert!(!answer.body.is_empty());
+        let response = http.request_with("POST", "/nacos/v1/ns/instance", lines, body);
+        assert_eq!(response.status, 400, "{response:?}");
+        assert!(!response.body.is_empty());
     }
 }
 

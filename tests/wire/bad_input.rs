@@ -24,7 +24,7 @@ const GROWTH_BYTES_MAX: u64 = 48 * 1024 * 1024;
 pub enum BadInput {
     /// No parameters.
     Nothing,
-    /// All parameters are there, and blank.
+    /// All parameters are present, but blank.
     Blank,
     /// Words in place of numbers, flags and structures; names are valid.
     Words,
@@ -79,7 +79,7 @@ const FLAGS: [&str; 13] = [
 const STRUCTURES: [&str; 7] =
     ["metadata", "selector", "healthChecker", "instances", "beat", "Listening-Configs", "ips"];
 
-/// Names of things that exist.
+/// The names of the seeded objects.
 const NAMING: &str = "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
 /// Only for reading: routes that write configs read nothing but names, so they would succeed.
 const CONFIG: &str = "dataId=seeded&group=DEFAULT_GROUP";
@@ -147,15 +147,15 @@ fn queries(method: &str) -> Vec<(BadInput, String)> {
         ),
         (BadInput::Long, format!("{VALID_PARAMS}{}&content=x", each(&NAMES, &long))),
     ];
-    let right = format!("{NAMING}&{CONFIG}&{VALID_PARAMS}&content=x");
+    let valid = format!("{NAMING}&{CONFIG}&{VALID_PARAMS}&content=x");
     for form in [
-        format!("{right}&x=%"),
-        format!("{right}&x=%4"),
-        format!("{right}&x=%zz"),
-        format!("{right}&x=%ff%fe"),
-        format!("{right}&%c3%28=x"),
-        format!("{right}&x=a%00b"),
-        format!("{right}{}", "&x=1".repeat(1_100)),
+        format!("{valid}&x=%"),
+        format!("{valid}&x=%4"),
+        format!("{valid}&x=%zz"),
+        format!("{valid}&x=%ff%fe"),
+        format!("{valid}&%c3%28=x"),
+        format!("{valid}&x=a%00b"),
+        format!("{valid}{}", "&x=1".repeat(1_100)),
     ] {
         all.push((BadInput::Form, form));
     }
@@ -255,8 +255,8 @@ fn is_rejection(row: &Route, response: &Response) -> bool {
     if row.path == "/v1/console/namespaces" && response.text_lossy() == "false" {
         return true;
     }
-    let inside = serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
-    let code = inside["code"].as_i64().unwrap_or_default();
+    let body = serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
+    let code = body["code"].as_i64().unwrap_or_default();
     response.status == 200 && code != 0 && code != 200
 }
 
@@ -268,11 +268,13 @@ fn has_a_reason(response: &Response) -> bool {
         return !response.body.is_empty() && !response.text_lossy().contains("panicked");
     }
     let Ok(body) = serde_json::from_slice::<Value>(&response.body) else { return false };
-    let says = |key: &str| body[key].as_str().is_some_and(|text| !text.is_empty());
-    kind == "application/json" && says("message") && (body["code"].is_i64() || says("error"))
+    let has_text = |key: &str| body[key].as_str().is_some_and(|text| !text.is_empty());
+    kind == "application/json"
+        && has_text("message")
+        && (body["code"].is_i64() || has_text("error"))
 }
 
-/// A server with one thing of each kind, and the connection that keeps an instance registered.
+/// A server with one object of each kind, and the connection that keeps an instance registered.
 pub struct SeededServer {
     pub server: Server,
     _publisher: Client,
@@ -301,10 +303,10 @@ impl SeededServer {
             .register(&service("seeded"), &instance("192.0.2.1", 8080, &[]))
             .expect("register");
         // Metrics are updated a moment later.
-        for (series, there) in
+        for (series, expected) in
             [("nacre_services", 2.0), ("nacre_instances", 2.0), ("nacre_configs", 1.0)]
         {
-            until_metric(&server, series, there);
+            until_metric(&server, series, expected);
         }
         Self { server, _publisher: publisher }
     }
@@ -324,18 +326,18 @@ impl SeededServer {
             "v3/auth/permission/list?pageNo=1&pageSize=100",
         ];
         let mut http = RawConnection::connect(&self.server);
-        let mut shown: Vec<String> = LISTS
+        let mut state: Vec<String> = LISTS
             .iter()
             .map(|list| {
-                let answer = http.request("GET", &format!("/nacos/{list}"));
-                assert_eq!(answer.status, 200, "{list}: {}", answer.text_lossy());
-                format!("{list}: {}", answer.text())
+                let response = http.request("GET", &format!("/nacos/{list}"));
+                assert_eq!(response.status, 200, "{list}: {}", response.text_lossy());
+                format!("{list}: {}", response.text())
             })
             .collect();
         for series in ["nacre_services", "nacre_instances", "nacre_configs"] {
-            shown.push(format!("{series}: {}", metric(&self.server, series)));
+            state.push(format!("{series}: {}", metric(&self.server, series)));
         }
-        shown
+        state
     }
 
     /// Waits until the server holds no memory of any request.
@@ -355,27 +357,26 @@ impl SeededServer {
 /// Sends each bad query to each route. Returns those that were not rejected, and the number of
 /// requests.
 fn walk_queries(server: &Server) -> (Vec<String>, usize) {
-    let (mut passed, mut walked) = (Vec::new(), 0);
+    let (mut problems, mut requests) = (Vec::new(), 0);
     let mut http = RawConnection::connect(server);
     for row in &rows_with_ai() {
         for method in methods(row.verb) {
             let queries = queries(method);
-            walked += queries.len();
+            requests += queries.len();
             for (_, query) in &queries {
                 http.begin(method, &format!("{}?{query}", row.path_with("/nacos")), "", b"");
             }
             for (input, _) in queries {
                 let response = http.response().expect("an answer to each");
                 if let Some(problem) = find_problem(row, method, input, &response) {
-                    passed.push(format!("{method} {} {input:?}: {problem}", row.path));
+                    problems.push(format!("{method} {} {input:?}: {problem}", row.path));
                 }
             }
         }
     }
-    (passed, walked)
+    (problems, requests)
 }
 
-/// What is wrong with a response, if anything.
 fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response) -> Option<String> {
     let is_unsupported = matches!(row.operation.handler, Handler::Unsupported(_));
     let is_off = (is_unsupported || row.path.contains("/ai/")) && response.status == 501;
@@ -392,7 +393,6 @@ fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response)
     (!is_ok).then(|| format!("{} {body}", response.status))
 }
 
-/// Asserts that nothing changed.
 fn assert_unchanged(before: &[String], after: &[String]) {
     let changed: Vec<_> = before.iter().zip(after).filter(|(was, is)| was != is).collect();
     assert!(changed.is_empty() && before.len() == after.len(), "{changed:#?}");
@@ -402,15 +402,15 @@ fn assert_unchanged(before: &[String], after: &[String]) {
 fn every_route_rejects_every_kind_of_bad_input() {
     let seeded = SeededServer::new();
     let before = seeded.snapshot();
-    let (passed, walked) = walk_queries(&seeded.server);
-    assert!(passed.is_empty(), "{} of {walked}:\n{}", passed.len(), passed.join("\n"));
-    assert!(walked > 200 * 15, "{walked}");
+    let (problems, requests) = walk_queries(&seeded.server);
+    assert!(problems.is_empty(), "{} of {requests}:\n{}", problems.len(), problems.join("\n"));
+    assert!(requests > 200 * 15, "{requests}");
     assert_unchanged(&before, &seeded.snapshot());
     seeded.wait_for_release();
     let size = seeded.server.anonymous_bytes();
     let logged = stable_metric(&seeded.server, "nacre_store_commands_total");
-    let passed = walk_bodies(&seeded.server);
-    assert!(passed.is_empty(), "{}:\n{}", passed.len(), passed.join("\n"));
+    let problems = walk_bodies(&seeded.server);
+    assert!(problems.is_empty(), "{}:\n{}", problems.len(), problems.join("\n"));
     assert_unchanged(&before, &seeded.snapshot());
     let commands = stable_metric(&seeded.server, "nacre_store_commands_total");
     assert_eq!(commands, logged, "nothing of it reached the log");
@@ -419,19 +419,18 @@ fn every_route_rejects_every_kind_of_bad_input() {
     assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes were kept");
 }
 
-/// Methods that a path does not have.
 #[test]
 fn unsupported_methods_are_rejected_with_an_allow_header() {
     let server = shared_server();
     let mut http = RawConnection::connect(&server);
     for row in rows() {
         let path = row.path_with("/nacos");
-        let here: Vec<&Route> = rows().iter().filter(|other| other.path == row.path).collect();
+        let routes: Vec<&Route> = rows().iter().filter(|other| other.path == row.path).collect();
         for method in ["GET", "POST", "PUT", "DELETE", "PATCH", "TRACE", "PROPFIND", "get"] {
-            let is_there = |row: &&Route| {
+            let is_supported = |row: &&Route| {
                 row.verb == Verb::Any && method == "PATCH" || methods(row.verb).contains(&method)
             };
-            if here.iter().any(is_there) {
+            if routes.iter().any(is_supported) {
                 continue;
             }
             let response = http.request_with(method, &path, "", b"");

@@ -91,13 +91,13 @@ fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
 }
 
 /// Runs `send` against a server with the parameter check, and one without.
-fn against_both(send: impl Fn(&Server, &mut Values) -> usize, least: usize) {
+fn against_both(send: impl Fn(&Server, &mut Values) -> usize, requests_min: usize) {
     let mut values = Values::new();
     for is_checked in [true, false] {
         let setting = format!("nacos.core.param.check.enabled={is_checked}");
         let server = Server::start_with(&["-D", &setting, "-D", "nacre.memory.limit=1GiB"]);
         let requests = send(&server, &mut values);
-        assert!(requests >= least, "only {requests} requests were generated");
+        assert!(requests >= requests_min, "only {requests} requests were generated");
         assert_eq!(metric(&server, "nacre_panics_recovered_total"), 0.0, "{}", server.log_tail());
     }
 }

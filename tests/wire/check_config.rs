@@ -187,7 +187,7 @@ fn the_variables_of_nacos_images_are_used_or_reported() {
 }
 
 #[test]
-fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
+fn a_cluster_replaces_a_well_known_token_key_with_a_shared_durable_one() {
     let ports = [(); 3].map(|()| free_port());
     let members = ports.map(|port| format!("127.0.0.1:{port}")).join("\\n");
     let home = Home::with_properties(&format!(
@@ -224,7 +224,7 @@ fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
 
 #[test]
 #[cfg(feature = "sql")]
-fn the_plugin_keys_of_nacos_3_3_take_effect_and_win() {
+fn plugin_keys_of_nacos_3_3_take_precedence() {
     let lines = [
         "datasource-dialect.type=mysql",
         "datasource.db.url.0=jdbc:mysql://new/n",

@@ -14,9 +14,9 @@ const V2: &str = "/nacos/v2/ns/client";
 const V3: &str = "/nacos/v3/admin/ns/client";
 
 fn data(server: &Server, path: &str) -> Value {
-    let mut answer = send_ok(server, "GET", path).json();
-    assert_eq!(answer["code"], 0, "{path}: {answer}");
-    answer["data"].take()
+    let mut response = send_ok(server, "GET", path).json();
+    assert_eq!(response["code"], 0, "{path}: {response}");
+    response["data"].take()
 }
 
 fn rows(value: &Value) -> &Vec<Value> {
@@ -31,7 +31,7 @@ fn id(client: &Client) -> String {
     client.connection_id().expect("an id").to_owned()
 }
 
-/// A UDP socket that gets the changes of a service.
+/// Polls a service with a UDP port for pushes. Returns the socket and its address.
 fn poller(server: &Server, service: &str) -> (UdpSocket, String) {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let port = socket.local_addr().expect("an address").port();
@@ -59,28 +59,28 @@ fn every_kind_of_client_is_listed_and_described() {
         }
         assert!(!has(&all, &id(&listener)), "no client of naming");
     }
-    let shown = data(&server, &format!("{V3}?clientId={}", id(&client)));
+    let detail = data(&server, &format!("{V3}?clientId={}", id(&client)));
     assert_eq!(
-        (&shown["clientType"], &shown["connectType"]),
+        (&detail["clientType"], &detail["connectType"]),
         (&json!("connection"), &json!("GRPC"))
     );
-    assert_eq!((&shown["ephemeral"], &shown["clientIp"]), (&json!(true), &json!("127.0.0.1")));
-    assert_eq!(shown["clientPort"], client.local_addr().port());
-    assert_eq!(shown["version"], Profile::default().version);
-    assert!(shown["lastUpdatedTime"].as_u64().is_some_and(|ms| ms > 1_600_000_000_000));
-    let shown = data(&server, &format!("{V2}?clientId={}", id(&client)));
-    assert_eq!(shown["clientPort"], client.local_addr().port().to_string());
+    assert_eq!((&detail["ephemeral"], &detail["clientIp"]), (&json!(true), &json!("127.0.0.1")));
+    assert_eq!(detail["clientPort"], client.local_addr().port());
+    assert_eq!(detail["version"], Profile::default().version);
+    assert!(detail["lastUpdatedTime"].as_u64().is_some_and(|ms| ms > 1_600_000_000_000));
+    let detail = data(&server, &format!("{V2}?clientId={}", id(&client)));
+    assert_eq!(detail["clientPort"], client.local_addr().port().to_string());
     for (client, ephemeral) in [("10.0.1.2:81", true), ("10.0.1.3:82", false)] {
         let id = format!("{client}%23{ephemeral}");
-        let shown = data(&server, &format!("{V2}?clientId={id}"));
+        let detail = data(&server, &format!("{V2}?clientId={id}"));
         assert_eq!(
-            (&shown["clientType"], &shown["ephemeral"]),
+            (&detail["clientType"], &detail["ephemeral"]),
             (&json!("ipPort"), &json!(ephemeral))
         );
         let (ip, port) = client.split_once(':').unwrap();
-        assert_eq!((&shown["clientIp"], &shown["clientPort"]), (&json!(ip), &json!(port)));
-        let shown = data(&server, &format!("{V3}?clientId={id}"));
-        assert_eq!((&shown["clientType"], &shown["clientPort"]), (&json!("ipPort"), &json!(0)));
+        assert_eq!((&detail["clientIp"], &detail["clientPort"]), (&json!(ip), &json!(port)));
+        let detail = data(&server, &format!("{V3}?clientId={id}"));
+        assert_eq!((&detail["clientType"], &detail["clientPort"]), (&json!("ipPort"), &json!(0)));
     }
     client.close().unwrap();
 }
@@ -93,7 +93,9 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     for (number, name) in names.iter().enumerate() {
         client.register(name, &instance("10.0.2.1", 100 + number as u16, &[])).unwrap();
     }
-    client.batch(&names[3], &[instance("10.0.2.1", 1, &[]), instance("10.0.2.2", 2, &[])]).unwrap();
+    client
+        .batch_register(&names[3], &[instance("10.0.2.1", 1, &[]), instance("10.0.2.2", 2, &[])])
+        .unwrap();
     client.subscribe(&service("cq_followed"), "").unwrap();
     let id = id(&client);
     let published = data(&server, &format!("{V3}/publish/list?clientId={id}"));
@@ -129,10 +131,10 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     send_ok(&server, "POST", v1);
     send_ok(&server, "POST", &format!("{v1}_2"));
     send_ok(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
-    let beats = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
-    assert_eq!(rows(&beats).len(), 2, "one client, whatever cores own its services");
-    let kept = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
-    assert_eq!(kept[0]["serviceName"], "cq_of_address_kept");
+    let ephemeral = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
+    assert_eq!(rows(&ephemeral).len(), 2, "one client, whatever cores own its services");
+    let persistent = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
+    assert_eq!(persistent[0]["serviceName"], "cq_of_address_kept");
     let (_socket, polls) = poller(&server, "cq_polled");
     let polled = data(&server, &format!("{V2}/subscribe/list?clientId={polls}%23true"));
     let info = json!({"app": "unknown", "agent": "Nacos-Java-Client:v1.4.8", "addr": polls});
@@ -149,12 +151,14 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     let name = service("cq_of_service");
     let (first, second) = (client(&server), client(&server));
     first.register(&name, &instance("10.0.3.1", 80, &[])).unwrap();
-    second.batch(&name, &[instance("10.0.3.2", 80, &[]), instance("10.0.3.3", 80, &[])]).unwrap();
+    second
+        .batch_register(&name, &[instance("10.0.3.2", 80, &[]), instance("10.0.3.3", 80, &[])])
+        .unwrap();
     second.subscribe(&name, "").unwrap();
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=10.0.3.4&port=80");
     let (_socket, polls) = poller(&server, "cq_of_service");
-    let of = "serviceName=cq_of_service";
-    let published = data(&server, &format!("{V3}/service/publisher/list?{of}"));
+    let query = "serviceName=cq_of_service";
+    let published = data(&server, &format!("{V3}/service/publisher/list?{query}"));
     let expected = json!([
         {"clientId": id(&first), "ip": "10.0.3.1", "port": 80, "clusterName": "DEFAULT"},
         {"clientId": id(&second), "ip": "10.0.3.2", "port": 80, "clusterName": "DEFAULT"},
@@ -162,17 +166,17 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
         {"clientId": "10.0.3.4:80#true", "ip": "10.0.3.4", "port": 80, "clusterName": "DEFAULT"},
     ]);
     assert_eq!(published, expected);
-    let narrowed = format!("{V2}/service/publisher/list?{of}&ip=10.0.3.3&port=80");
+    let narrowed = format!("{V2}/service/publisher/list?{query}&ip=10.0.3.3&port=80");
     let one =
         json!([{"clientId": id(&second), "ip": "10.0.3.3", "port": 80, "cluster": "DEFAULT"}]);
     assert_eq!(data(&server, &narrowed), one);
-    let subscribers = data(&server, &format!("{V2}/service/subscriber/list?{of}"));
+    let subscribers = data(&server, &format!("{V2}/service/subscriber/list?{query}"));
     assert_eq!(rows(&subscribers).len(), 2, "{subscribers}");
     let port: u16 = polls.rsplit(':').next().unwrap().parse().unwrap();
-    let narrowed = format!("{V2}/service/subscriber/list?{of}&ip=127.0.0.1&port={port}");
+    let narrowed = format!("{V2}/service/subscriber/list?{query}&ip=127.0.0.1&port={port}");
     let one = json!([{"clientId": format!("{polls}#true"), "ip": "127.0.0.1", "port": port}]);
     assert_eq!(data(&server, &narrowed), one);
-    let subscribers = data(&server, &format!("{V3}/service/subscriber/list?{of}&port=0"));
+    let subscribers = data(&server, &format!("{V3}/service/subscriber/list?{query}&port=0"));
     let agent = Profile::default().version;
     assert_eq!(
         (&subscribers[0]["clientId"], &subscribers[0]["agent"]),
@@ -181,21 +185,21 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     // A client that has left is not listed.
     second.close().unwrap();
     until("the second left", || {
-        let left = data(&server, &format!("{V3}/service/publisher/list?{of}"));
-        rows(&left).len() == 2
+        let remaining = data(&server, &format!("{V3}/service/publisher/list?{query}"));
+        rows(&remaining).len() == 2
     });
-    let nobody = format!("{V3}/service/publisher/list?serviceName=cq_nobody");
-    assert_eq!(data(&server, &nobody), json!([]));
+    let unknown = format!("{V3}/service/publisher/list?serviceName=cq_nobody");
+    assert_eq!(data(&server, &unknown), json!([]));
     // A persistent instance belongs to a client that is named by its address.
-    let kept = "/nacos/v1/ns/instance?serviceName=cq_logged&ip=10.0.3.5&port=80&ephemeral=false";
-    send_ok(&server, "POST", kept);
+    let persistent =
+        "/nacos/v1/ns/instance?serviceName=cq_logged&ip=10.0.3.5&port=80&ephemeral=false";
+    send_ok(&server, "POST", persistent);
     let published = format!("{V2}/service/publisher/list?serviceName=cq_logged&ephemeral=false");
     assert_eq!(data(&server, &published)[0]["clientId"], "10.0.3.5:80#false");
     first.close().unwrap();
 }
 
-/// A client of another application on this host.
-fn client_of(server: &Server, app: &str) -> Client {
+fn client_with_app(server: &Server, app: &str) -> Client {
     let mut profile = Profile::default();
     profile.labels.insert("AppName".into(), app.into());
     client_as(server, profile)
@@ -204,7 +208,8 @@ fn client_of(server: &Server, app: &str) -> Client {
 #[test]
 fn subscribers_are_paginated() {
     let server = shared_server();
-    let clients: Vec<Client> = (0..5).map(|at| client_of(&server, &format!("app-{at}"))).collect();
+    let clients: Vec<Client> =
+        (0..5).map(|at| client_with_app(&server, &format!("app-{at}"))).collect();
     for (at, client) in clients.iter().enumerate() {
         client.subscribe(&service("cq_pages"), "").unwrap();
         if at < 2 {
@@ -212,8 +217,8 @@ fn subscribers_are_paginated() {
         }
     }
     let (_socket, polls) = poller(&server, "cq_pages");
-    let of = "/nacos/v1/ns/service/subscribers?serviceName";
-    let all = send_ok(&server, "GET", &format!("{of}=cq_pages")).json();
+    let base = "/nacos/v1/ns/service/subscribers?serviceName";
+    let all = send_ok(&server, "GET", &format!("{base}=cq_pages")).json();
     // The searched name is a part of both service names.
     assert_eq!((&all["count"], rows(&all["subscribers"]).len()), (&json!(8), 8));
     let polled = rows(&all["subscribers"]).iter().find(|row| row["port"] != 0).expect("a poller");
@@ -223,23 +228,26 @@ fn subscribers_are_paginated() {
         "serviceName": "DEFAULT_GROUP@@cq_pages", "cluster": "",
     });
     assert_eq!(*polled, expected);
-    let more = send_ok(&server, "GET", &format!("{of}=DEFAULT_GROUP@@cq_pages_m")).json();
+    let more = send_ok(&server, "GET", &format!("{base}=DEFAULT_GROUP@@cq_pages_m")).json();
     assert_eq!((&more["count"], &more["subscribers"][0]["cluster"]), (&json!(2), &json!("a,b")));
     // From v3 on the list is of one service.
     for v3 in ["/nacos/v3/admin", "/v3/console"] {
         let v3 = format!("{v3}/ns/service/subscribers?serviceName=cq_pages");
         let mut seen = 0;
         for page in 1..=4 {
-            let shown = data(&server, &format!("{v3}&pageNo={page}&pageSize=3"));
-            assert_eq!((&shown["totalCount"], &shown["pagesAvailable"]), (&json!(6), &json!(2)));
-            seen += rows(&shown["pageItems"]).len();
+            let listing = data(&server, &format!("{v3}&pageNo={page}&pageSize=3"));
+            assert_eq!(
+                (&listing["totalCount"], &listing["pagesAvailable"]),
+                (&json!(6), &json!(2))
+            );
+            seen += rows(&listing["pageItems"]).len();
         }
         assert_eq!(seen, 6, "each once");
     }
     let console = data(&server, "/v3/console/ns/service/subscribers?serviceName=cq_pages_more");
     let row = &console["pageItems"][0];
     assert_eq!((&row["groupName"], &row["port"]), (&json!("DEFAULT_GROUP"), &json!(0)));
-    let elsewhere = send_ok(&server, "GET", &format!("{of}=cq_pages&namespaceId=other")).json();
+    let elsewhere = send_ok(&server, "GET", &format!("{base}=cq_pages&namespaceId=other")).json();
     assert_eq!(elsewhere, json!({"subscribers": [], "count": 0}));
     for client in clients {
         client.close().unwrap();
@@ -253,14 +261,14 @@ fn clients_of_one_process_are_one_subscriber() {
     let server = shared_server();
     let name = service("cq_merged");
     let clients: Vec<Client> =
-        ["one", "one", "one", "one", "two"].map(|app| client_of(&server, app)).into();
+        ["one", "one", "one", "one", "two"].map(|app| client_with_app(&server, app)).into();
     clients.iter().for_each(|client| drop(client.subscribe(&name, "").unwrap()));
     let v1 = "/nacos/v1/ns/service/subscribers?serviceName=cq_merged";
     for path in [v1.to_owned(), format!("{v1}&aggregation=false")] {
-        let shown = send_ok(&server, "GET", &path).json();
-        let apps = rows(&shown["subscribers"]).iter().map(|row| row["app"].as_str().unwrap());
-        assert_eq!((&shown["count"], apps.clone().count()), (&json!(2), 2), "{shown}");
-        assert!(apps.collect::<BTreeSet<_>>().into_iter().eq(["one", "two"]), "{shown}");
+        let listing = send_ok(&server, "GET", &path).json();
+        let apps = rows(&listing["subscribers"]).iter().map(|row| row["app"].as_str().unwrap());
+        assert_eq!((&listing["count"], apps.clone().count()), (&json!(2), 2), "{listing}");
+        assert!(apps.collect::<BTreeSet<_>>().into_iter().eq(["one", "two"]), "{listing}");
     }
     let second = send_ok(&server, "GET", &format!("{v1}&pageNo=2&pageSize=1")).json();
     assert_eq!((&second["count"], rows(&second["subscribers"]).len()), (&json!(2), 1));
@@ -282,9 +290,10 @@ fn clients_of_one_process_are_one_subscriber() {
 #[test]
 fn service_names_and_instance_statuses_are_listed() {
     let server = shared_server();
-    for (space, name) in [("public", "cq_name_a"), ("public", "cq_name_b"), ("cqdev", "cq_name_a")]
+    for (namespace, name) in
+        [("public", "cq_name_a"), ("public", "cq_name_b"), ("cqdev", "cq_name_a")]
     {
-        let path = format!("/nacos/v1/ns/instance?serviceName={name}&namespaceId={space}");
+        let path = format!("/nacos/v1/ns/instance?serviceName={name}&namespaceId={namespace}");
         send_ok(&server, "POST", &format!("{path}&ip=10.0.4.1&port=80"));
         send_ok(&server, "POST", &format!("{path}&ip=10.0.4.2&port=80&healthy=false"));
     }
@@ -301,17 +310,18 @@ fn service_names_and_instance_statuses_are_listed() {
     let nothing = json!({"META-INF/services": {"cqdev": []}, "count": 0});
     assert_eq!(send_ok(&server, "POST", one).json(), nothing, "any method");
     let statuses = "/nacos/v1/ns/instance/statuses?key";
-    let shown = send_ok(&server, "GET", &format!("{statuses}=cqdev%23%23DEFAULT_GROUP@@cq_name_a"));
-    assert_eq!(shown.json(), json!({"ips": ["10.0.4.1:80_true", "10.0.4.2:80_false"]}));
-    let shown = send_ok(&server, "PUT", &format!("{statuses}=cq_name_b")).json();
-    assert_eq!(rows(&shown["ips"]).len(), 2);
+    let response =
+        send_ok(&server, "GET", &format!("{statuses}=cqdev%23%23DEFAULT_GROUP@@cq_name_a"));
+    assert_eq!(response.json(), json!({"ips": ["10.0.4.1:80_true", "10.0.4.2:80_false"]}));
+    let response = send_ok(&server, "PUT", &format!("{statuses}=cq_name_b")).json();
+    assert_eq!(rows(&response["ips"]).len(), 2);
     assert_eq!(send_ok(&server, "GET", &format!("{statuses}=cq_no")).json(), json!({"ips": []}));
 }
 
 #[test]
 fn unknown_clients_get_404_and_missing_parameters_400() {
     let server = shared_server();
-    let nobody = [
+    let unknown_ids = [
         "1700000000000_127.0.0.1_1",
         "x",
         "10.9.9.9:1%23true",
@@ -324,13 +334,13 @@ fn unknown_clients_get_404_and_missing_parameters_400() {
     ];
     for api in [V2, V3] {
         for tail in ["", "/publish/list", "/subscribe/list"] {
-            for id in nobody {
-                let answer = send(&server, "GET", &format!("{api}{tail}?clientId={id}"));
-                assert_eq!(answer.status, 404, "{tail} {id}: {}", answer.text());
-                assert_eq!(answer.json()["code"], 20_004);
+            for id in unknown_ids {
+                let response = send(&server, "GET", &format!("{api}{tail}?clientId={id}"));
+                assert_eq!(response.status, 404, "{tail} {id}: {}", response.text());
+                assert_eq!(response.json()["code"], 20_004);
             }
-            let answer = send(&server, "GET", &format!("{api}{tail}"));
-            assert_eq!((answer.status, &answer.json()["code"]), (400, &json!(10_000)));
+            let response = send(&server, "GET", &format!("{api}{tail}"));
+            assert_eq!((response.status, &response.json()["code"]), (400, &json!(10_000)));
         }
         for tail in ["/service/publisher/list", "/service/subscriber/list"] {
             assert_eq!(send(&server, "GET", &format!("{api}{tail}")).status, 400);
@@ -354,8 +364,11 @@ fn unknown_clients_get_404_and_missing_parameters_400() {
         assert_eq!(send(&server, "GET", path).status, 400, "{path}");
     }
     let distro = "client/distro?ip=10.0.0.1&port=80";
-    let here = json!(server.address());
-    assert_eq!(data(&server, &format!("/nacos/v3/admin/ns/{distro}"))["responsibleServer"], here);
+    let address = json!(server.address());
+    assert_eq!(
+        data(&server, &format!("/nacos/v3/admin/ns/{distro}"))["responsibleServer"],
+        address
+    );
     let v1 = "/nacos/v1/ns/ops/distro/client?ip=10.0.0.1&port=80";
-    assert_eq!(send_ok(&server, "GET", v1).json(), json!({"responsibleServer": here}));
+    assert_eq!(send_ok(&server, "GET", v1).json(), json!({"responsibleServer": address}));
 }

@@ -1,5 +1,5 @@
-//! The command line: settings that stop the start, and the messages about them. Help, exit codes,
-//! files and signals are in `tests/command.rs`.
+//! The command line: settings that abort startup, and their error messages. Help, exit codes, files
+//! and signals are in `tests/command.rs`.
 
 use nacre_testkit::server::{Directory, Server, binary};
 use std::process::{Command, Output};
@@ -36,8 +36,8 @@ fn a_cluster_without_a_secret_or_without_this_node_does_not_start() {
     let members = "nacos.member.list=10.0.0.1:8848,10.0.0.2:8848";
     assert_fails(&["-D", members], EXIT_SETTING, &["nacre.cluster.secret.file", "10.0.0.1:8848"]);
     let secret = "nacre.cluster.secret=sixteen letters!";
-    let told = &["none of the members is this node", "nacos.inetutils.ip-address"];
-    assert_fails(&["-D", members, "-D", secret], EXIT_SETTING, told);
+    let expected = &["none of the members is this node", "nacos.inetutils.ip-address"];
+    assert_fails(&["-D", members, "-D", secret], EXIT_SETTING, expected);
     let short = "nacre.cluster.secret=short";
     assert_fails(&["-D", members, "-D", short], EXIT_SETTING, &["at least 16", "(not shown)"]);
 }
@@ -58,8 +58,8 @@ fn invalid_value_error_names_key_value_and_allowed_range() {
 
 #[test]
 fn misspelt_authentication_key_aborts_startup() {
-    let known = "the nearest is nacos.core.auth.enabled";
-    assert_fails(&["-D", "nacos.core.auth.enable=true"], EXIT_SETTING, &[known, "-D nacos.core"]);
+    let hint = "the nearest is nacos.core.auth.enabled";
+    assert_fails(&["-D", "nacos.core.auth.enable=true"], EXIT_SETTING, &[hint, "-D nacos.core"]);
 }
 
 #[test]

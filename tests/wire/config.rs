@@ -24,7 +24,7 @@ fn call_json(client: &Client, kind: &str, body: Value) -> Value {
     call(client, kind, &body).json().expect("answers are JSON")
 }
 
-/// Publishes a config; `more` are further members of the request.
+/// Publishes a config; `more` holds extra request fields.
 fn publish(client: &Client, data_id: &str, content: &str, more: Value) -> Value {
     let mut body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
     for (key, value) in more.as_object().into_iter().flatten() {
@@ -34,8 +34,8 @@ fn publish(client: &Client, data_id: &str, content: &str, more: Value) -> Value 
 }
 
 fn publish_ok(client: &Client, data_id: &str, content: &str) {
-    let done = publish(client, data_id, content, json!({}));
-    assert_eq!(done, json!({"resultCode": 200, "errorCode": 0, "success": true}));
+    let response = publish(client, data_id, content, json!({}));
+    assert_eq!(response, json!({"resultCode": 200, "errorCode": 0, "success": true}));
 }
 
 fn query(client: &Client, data_id: &str) -> Value {
@@ -43,11 +43,11 @@ fn query(client: &Client, data_id: &str) -> Value {
 }
 
 fn content(client: &Client, data_id: &str) -> Option<String> {
-    let found = query(client, data_id);
-    match found["errorCode"].as_i64() {
-        Some(0) => Some(found["content"].as_str().expect("content").to_owned()),
+    let response = query(client, data_id);
+    match response["errorCode"].as_i64() {
+        Some(0) => Some(response["content"].as_str().expect("content").to_owned()),
         Some(300) => None,
-        _ => panic!("{found}"),
+        _ => panic!("{response}"),
     }
 }
 
@@ -69,7 +69,7 @@ fn next_notify(client: &Client) -> (Push, Value) {
     (push, body)
 }
 
-fn next_of(client: &Client, kind: &'static str) -> Value {
+fn next_push_body(client: &Client, kind: &'static str) -> Value {
     let push = client.wait_push(WAIT, kind, |push| push.kind == kind).expect(kind);
     serde_json::from_slice(&push.body).expect("pushes are JSON")
 }
@@ -144,11 +144,11 @@ fn an_unacknowledged_notification_is_repeated() {
     let (writer, listener) = (config_client(&server), config_client(&server));
     listener.set_ack_mode(AckMode::Manual);
     listen(&listener, "unacked", json!(""), "");
-    let began = Instant::now();
+    let started_at = Instant::now();
     publish_ok(&writer, "unacked", "1");
     next_notify(&listener);
     let (second, _) = next_notify(&listener);
-    assert_lasted(second.at - began, Duration::from_millis(4_900));
+    assert_lasted(second.at - started_at, Duration::from_millis(4_900));
     query(&listener, "unacked");
     listener.ack(&second).expect("the stream is there");
     assert!(listener.next_push(QUIET).is_err());
@@ -225,12 +225,15 @@ fn unknown_tag_does_not_fall_back_to_formal_content() {
     publish_ok(&client, "tagged", "formal");
     let tag = json!({"additionMap": {"tag": "t1"}});
     assert_eq!(publish(&client, "tagged", "for t1", tag)["resultCode"], 200);
-    let ask = |tag: &str| {
+    let query_tag = |tag: &str| {
         let body = json!({"dataId": "tagged", "group": "G", "tenant": "", "tag": tag});
         call_json(&client, "ConfigQueryRequest", body)
     };
-    assert_eq!((&ask("t1")["content"], &ask("t1")["tag"]), (&json!("for t1"), &json!("t1")));
-    let unknown = ask("t2");
+    assert_eq!(
+        (&query_tag("t1")["content"], &query_tag("t1")["tag"]),
+        (&json!("for t1"), &json!("t1"))
+    );
+    let unknown = query_tag("t2");
     assert_eq!((&unknown["errorCode"], &unknown["tag"]), (&json!(300), &json!("t2")));
     assert_eq!(content(&client, "tagged").as_deref(), Some("formal"));
 }
@@ -296,7 +299,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     assert_eq!(watch("WATCH"), 200);
     let mut names = Vec::new();
     for batch in 1..=3 {
-        let sync = next_of(&watcher, SYNC);
+        let sync = next_push_body(&watcher, SYNC);
         assert_eq!(sync["syncType"], "FUZZY_WATCH_INIT_NOTIFY");
         assert_eq!((&sync["currentBatch"], &sync["totalBatch"]), (&json!(batch), &json!(3)));
         let contexts = sync["contexts"].as_array().expect("contexts").clone();
@@ -306,11 +309,11 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), 45);
-    let finish = next_of(&watcher, SYNC);
+    let finish = next_push_body(&watcher, SYNC);
     assert_eq!(finish["syncType"], "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     assert_eq!((finish.get("contexts"), &finish["totalBatch"]), (None, &json!(0)));
     publish_ok(&writer, "fw-new", "1");
-    let change = next_of(&watcher, CHANGE);
+    let change = next_push_body(&watcher, CHANGE);
     assert_eq!(
         (&change["groupKey"], &change["changeType"]),
         (&json!("fw-new+G+public"), &json!("CONFIG_CHANGED"))
@@ -318,7 +321,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     publish_ok(&writer, "fw-new", "2");
     assert!(watcher.next_push(QUIET).is_err(), "content is no name");
     remove(&writer, "fw-new", None);
-    assert_eq!(next_of(&watcher, CHANGE)["changeType"], "DELETE_CONFIG");
+    assert_eq!(next_push_body(&watcher, CHANGE)["changeType"], "DELETE_CONFIG");
     assert_eq!(watch("CANCEL_WATCH"), 200);
     publish_ok(&writer, "fw-new", "3");
     assert!(watcher.next_push(QUIET).is_err());

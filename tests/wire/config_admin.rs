@@ -1,5 +1,5 @@
-//! Requests of operators and tools to the config centre over HTTP (`http-api.md` 2, 4, 5, 7;
-//! `config.md` 11, 12, 15, 19): lists, details, betas, history, listeners, quotas, namespaces.
+//! The config admin API over HTTP (`http-api.md` 2, 4, 5, 7; `config.md` 11, 12, 15, 19): lists,
+//! details, betas, history, listeners, quotas, namespaces.
 
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 const ADMIN: &str = "/nacos/v3/admin/cs";
 
-/// Publishes in the test's own namespace; `more` are further parameters.
+/// Publishes in the test's own namespace; `more` holds extra parameters.
 fn publish_ok(server: &Server, namespace: &str, data_id: &str, content: &str, more: &str) {
     let path =
         format!("{CONFIGS}?dataId={data_id}&group=G&tenant={namespace}&content={content}&{more}");
@@ -32,8 +32,7 @@ fn status_and_code(response: &Response) -> (u16, i64) {
     (response.status, response.json()["code"].as_i64().expect("a code"))
 }
 
-/// The dataIds of a page.
-fn names(page: &Value) -> Vec<&str> {
+fn data_ids(page: &Value) -> Vec<&str> {
     let items = page["pageItems"].as_array().expect("items");
     items.iter().map(|item| item["dataId"].as_str().expect("a dataId")).collect()
 }
@@ -54,31 +53,31 @@ fn client_metrics_are_requested_and_merged() {
         let push = client
             .wait_push(WAIT, METRIC_REQUEST, |push| push.kind == METRIC_REQUEST)
             .expect("asked");
-        let asked: Value = serde_json::from_slice(&push.body).expect("pushes are JSON");
-        let answer = json!({
+        let request: Value = serde_json::from_slice(&push.body).expect("pushes are JSON");
+        let response = json!({
             "resultCode": 200, "errorCode": 0, "success": true,
-            "requestId": asked["requestId"], "metrics": metrics,
+            "requestId": request["requestId"], "metrics": metrics,
         });
-        let body = answer.to_string();
+        let body = response.to_string();
         client.send_on_stream("ClientConfigMetricResponse", body.as_bytes()).expect("sent");
-        asked["metricsKeys"].clone()
+        request["metricsKeys"].clone()
     };
     let path = "metrics/ip?ip=203.0.113.7&dataId=d&groupName=G&namespaceId=n";
     std::thread::scope(|scope| {
-        let answer = scope.spawn(|| data(&server, &format!("{ADMIN}/{path}")));
+        let response = scope.spawn(|| data(&server, &format!("{ADMIN}/{path}")));
         let keys = respond(&one, json!({"listenConfigSize": 3, "snapshotDir": "/x"}));
         let key = |kind: &str| json!({"type": kind, "key": "d+G+n"});
         assert_eq!(keys, json!([key("cacheData"), key("snapshotData")]));
         assert_eq!(respond(&other, json!({"clientVersion": "v"})), keys);
         let merged = json!({"listenConfigSize": 3, "snapshotDir": "/x", "clientVersion": "v"});
-        assert_eq!(answer.join().expect("answered"), merged);
+        assert_eq!(response.join().expect("answered"), merged);
     });
     // Before v3 there is no envelope. One of the two clients does not respond.
     std::thread::scope(|scope| {
         let path = "/nacos/v1/cs/metrics/current?ip=203.0.113.7";
-        let answer = scope.spawn(|| get(&server, path));
+        let response = scope.spawn(|| get(&server, path));
         assert_eq!(respond(&one, json!({"listenConfigSize": 4})), json!([]));
-        assert_eq!(answer.join().expect("answered"), json!({"listenConfigSize": 4}));
+        assert_eq!(response.join().expect("answered"), json!({"listenConfigSize": 4}));
     });
     assert!(naming.drain_pushes().is_empty(), "it has no such metrics");
     assert_eq!(data(&server, &format!("{ADMIN}/metrics/cluster?ip=203.0.113.8")), json!({}));
@@ -96,7 +95,7 @@ fn lists_are_searched_and_paged() {
     publish_ok(&server, "lists", "other", "find+me", "");
     let v1 = |query: &str| get(&server, &format!("{CONFIGS}?tenant=lists&{query}"));
     let page = v1("search=blur&dataId=app-*&group=&pageNo=2&pageSize=2");
-    assert_eq!(names(&page), ["app-2", "app-3"]);
+    assert_eq!(data_ids(&page), ["app-2", "app-3"]);
     let counts = ["totalCount", "pageNumber", "pagesAvailable"].map(|key| page[key].clone());
     assert_eq!(counts, [json!(5), json!(2), json!(3)]);
     let item = &page["pageItems"][0];
@@ -105,11 +104,11 @@ fn lists_are_searched_and_paged() {
     assert!(item["id"].is_string());
     let paging = "pageNo=1&pageSize=10";
     let exact = v1(&format!("search=accurate&dataId=app-*&group=G&{paging}"));
-    assert_eq!(names(&exact), [""; 0]);
+    assert_eq!(data_ids(&exact), [""; 0]);
     let exact = v1(&format!("search=accurate&dataId=&group=&appName=shop&{paging}"));
-    assert_eq!(names(&exact).len(), 5);
+    assert_eq!(data_ids(&exact).len(), 5);
     let tagged = v1(&format!("search=blur&dataId=&group=&config_tags=t1,t*4&{paging}"));
-    assert_eq!(names(&tagged), ["app-1", "app-4"]);
+    assert_eq!(data_ids(&tagged), ["app-1", "app-4"]);
     let v3 = |query: &str| {
         let path = format!("{ADMIN}/config/list?namespaceId=lists&{query}");
         data(&server, &path)
@@ -121,12 +120,12 @@ fn lists_are_searched_and_paged() {
         (item.get("content"), &item["md5"]),
         (None, &json!("a9f7e97965d6cf799a529102a973b8b9"))
     );
-    assert_eq!(names(&v3("configDetail=find")), ["other"]);
-    assert_eq!(names(&v3("type=text")), ["other"]);
+    assert_eq!(data_ids(&v3("configDetail=find")), ["other"]);
+    assert_eq!(data_ids(&v3("type=text")), ["other"]);
     let path =
         "/nacos/v2/cs/config/searchDetail?tenant=lists&dataId=other&group=G&config_detail=me";
     let bare = get(&server, &format!("{path}&{paging}"));
-    assert_eq!(names(&bare), ["other"]);
+    assert_eq!(data_ids(&bare), ["other"]);
     for (query, status) in [
         ("search=blur&dataId=&group=&pageNo=0&pageSize=1", 400),
         ("search=blur&dataId=&group=&pageNo=1&pageSize=x", 400),
@@ -166,8 +165,8 @@ fn details_are_shown_and_configs_are_deleted_by_id() {
         let path = format!("{prefix}/config?dataId=d1&groupName=G&namespaceId=details");
         publish_ok(&server, "details", "d1", "%7B%7D", more);
         let detail = data(&server, &path);
-        let shown = ["content", "desc", "createUser", "type"].map(|key| detail[key].clone());
-        assert_eq!(shown, [json!("{}"), json!("about"), json!("me"), json!("json")]);
+        let fields = ["content", "desc", "createUser", "type"].map(|key| detail[key].clone());
+        assert_eq!(fields, [json!("{}"), json!("about"), json!("me"), json!("json")]);
         let id = detail["id"].as_str().expect("an id").to_owned();
         let removed =
             send_ok(&server, "DELETE", &format!("{prefix}/config/{batch}?ids={id},999999999"));
@@ -204,13 +203,16 @@ fn betas_are_shown_and_stopped() {
         (404, 20_004)
     );
     for _ in 0..2 {
-        let made = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
-        assert_eq!(made.text(), "true");
-        let shown = get(&server, &format!("{CONFIGS}?beta=true&{name}"))["data"].clone();
-        assert_eq!((&shown["betaIps"], &shown["content"]), (&json!("10.0.0.1"), &json!("for you")));
-        let shown = data(&server, &format!("{ADMIN}/config/beta?{name}"));
-        assert_eq!(shown["grayName"], "beta");
-        let rule: Value = serde_json::from_str(shown["grayRule"].as_str().expect("text")).unwrap();
+        let response = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
+        assert_eq!(response.text(), "true");
+        let detail = get(&server, &format!("{CONFIGS}?beta=true&{name}"))["data"].clone();
+        assert_eq!(
+            (&detail["betaIps"], &detail["content"]),
+            (&json!("10.0.0.1"), &json!("for you"))
+        );
+        let detail = data(&server, &format!("{ADMIN}/config/beta?{name}"));
+        assert_eq!(detail["grayName"], "beta");
+        let rule: Value = serde_json::from_str(detail["grayRule"].as_str().expect("text")).unwrap();
         let expected = json!({"type": "beta", "version": "1.0.0", "expr": "10.0.0.1",
                               "priority": 2_147_483_647});
         assert_eq!(rule, expected);
@@ -220,8 +222,8 @@ fn betas_are_shown_and_stopped() {
         assert_eq!(stopped["data"], true, "also when there is none");
     }
     // Only the listed address sees the beta; the gRPC client reports its own address.
-    let made = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
-    assert_eq!(made.text(), "true");
+    let response = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
+    assert_eq!(response.text(), "true");
     for (ip, content) in [("10.0.0.1", "for you"), ("10.0.0.2", "for all")] {
         let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
         let body = json!({"dataId": "b", "group": "G", "tenant": "betas"});
@@ -234,14 +236,14 @@ fn betas_are_shown_and_stopped() {
 #[test]
 fn history_records_previous_versions() {
     let server = shared_server();
-    let space = "past";
-    publish_ok(&server, space, "h", "one", "type=yaml&src_user=me");
-    publish_ok(&server, space, "h", "two", "desc=second");
-    let id = data(&server, &format!("{ADMIN}/config?dataId=h&groupName=G&namespaceId={space}"));
+    let namespace = "past";
+    publish_ok(&server, namespace, "h", "one", "type=yaml&src_user=me");
+    publish_ok(&server, namespace, "h", "two", "desc=second");
+    let id = data(&server, &format!("{ADMIN}/config?dataId=h&groupName=G&namespaceId={namespace}"));
     let id = id["id"].as_str().expect("an id").to_owned();
-    send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=h&group=G&tenant={space}"));
-    publish_ok(&server, space, "other", "x", "");
-    let name = format!("dataId=h&group=G&groupName=G&tenant={space}&namespaceId={space}");
+    send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=h&group=G&tenant={namespace}"));
+    publish_ok(&server, namespace, "other", "x", "");
+    let name = format!("dataId=h&group=G&groupName=G&tenant={namespace}&namespaceId={namespace}");
     let v1 = "/nacos/v1/cs/history";
     let page = get(&server, &format!("{v1}?search=accurate&{name}"));
     let ops: Vec<&str> = page["pageItems"]
@@ -260,7 +262,10 @@ fn history_records_previous_versions() {
     let contents = [&removed, &updated, &inserted].map(|row| row["content"].clone());
     assert_eq!(contents, [json!("two"), json!("one"), json!("one")], "the old ones, the new one");
     assert_eq!((&inserted["srcUser"], &inserted["srcIp"]), (&json!("me"), &json!("127.0.0.1")));
-    assert_eq!((&inserted["publishType"], &inserted["tenant"]), (&json!("formal"), &json!(space)));
+    assert_eq!(
+        (&inserted["publishType"], &inserted["tenant"]),
+        (&json!("formal"), &json!(namespace))
+    );
     assert!(inserted["createdTime"].as_str().is_some_and(|time| time.ends_with("+00:00")));
     let extra: Value = serde_json::from_str(updated["extInfo"].as_str().expect("text")).unwrap();
     assert_eq!((&extra["type"], extra.get("c_desc")), (&json!("yaml"), None));
@@ -272,28 +277,28 @@ fn history_records_previous_versions() {
         assert_eq!(data(&server, &format!("{api}?nid={nid}&{name}"))["content"], "one");
         let before = data(&server, &format!("{api}/previous?id={id}&{name}"));
         assert_eq!(before["content"], "two", "the newest row of that config's id");
-        let gone = send(&server, "GET", &format!("{api}?nid=999999999&{name}"));
+        let missing = send(&server, "GET", &format!("{api}?nid=999999999&{name}"));
         let expected = if api.contains("/v2/") { (200, json!(0)) } else { (404, json!(20_004)) };
-        assert_eq!((gone.status, gone.json()["code"].take()), expected);
+        assert_eq!((missing.status, missing.json()["code"].take()), expected);
         let others =
-            format!("{api}?nid={nid}&dataId=other&group=G&groupName=G&namespaceId={space}");
+            format!("{api}?nid={nid}&dataId=other&group=G&groupName=G&namespaceId={namespace}");
         let others =
             send(&server, "GET", &others).text().replace(&format!("= {nid}"), "= 999999999");
-        assert_eq!(others, gone.text(), "another config's");
-        let configs = data(&server, &format!("{api}/configs?namespaceId={space}"));
+        assert_eq!(others, missing.text(), "another config's");
+        let configs = data(&server, &format!("{api}/configs?namespaceId={namespace}"));
         assert_eq!(
             (configs[0]["dataId"].as_str(), configs.as_array().map(Vec::len)),
             (Some("other"), Some(1))
         );
     }
-    let strange = send(&server, "GET", &format!("{v1}?nid=999999999&{name}"));
-    assert_eq!((strange.status, strange.text()), (200, ""));
+    let unknown = send(&server, "GET", &format!("{v1}?nid=999999999&{name}"));
+    assert_eq!((unknown.status, unknown.text()), (200, ""));
     assert_eq!(send(&server, "GET", &format!("{v1}?nid=x&{name}")).status, 400);
-    let configs = get(&server, &format!("{v1}/configs?tenant={space}"));
+    let configs = get(&server, &format!("{v1}/configs?tenant={namespace}"));
     assert_eq!((&configs[0]["dataId"], &configs[0]["content"]), (&json!("other"), &Value::Null));
     // A gray release has its own rows, with its rule.
-    publish_ok(&server, space, "other", "tagged", "tag=t1");
-    let other = format!("dataId=other&groupName=G&namespaceId={space}");
+    publish_ok(&server, namespace, "other", "tagged", "tag=t1");
+    let other = format!("dataId=other&groupName=G&namespaceId={namespace}");
     let rows = data(&server, &format!("{ADMIN}/history/list?{other}"));
     assert_eq!(rows["pageItems"][0]["publishType"], "gray");
     let nid = rows["pageItems"][0]["id"].as_str().expect("an id").to_owned();
@@ -342,33 +347,39 @@ fn grpc_and_http_listeners_are_listed() {
     let body = json!({"listen": true, "configListenContexts": [
         {"dataId": "who-listens", "group": "G", "tenant": "", "md5": md5}]});
     call(&client, "ConfigBatchListenRequest", &body);
-    let mut held = RawConnection::connect(&server);
+    let mut pending = RawConnection::connect(&server);
     let poll = format!("Listening-Configs=who-listens%02G%02{md5}%01");
     let head = format!(
         "POST {CONFIGS}/listener HTTP/1.1\r\nhost: x\r\nLong-Pulling-Timeout: 30000\r\n\
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{poll}",
         poll.len()
     );
-    held.send(head.as_bytes());
+    pending.send(head.as_bytes());
     let path = format!("{CONFIGS}/listener?dataId=who-listens&group=G");
     let expected = json!({"192.0.2.99": md5, "127.0.0.1": md5});
     until("both are shown", || get(&server, &path)["lisentersGroupkeyStatus"] == expected);
     assert_eq!(get(&server, &path)["collectStatus"], 200);
     for api in [&format!("{ADMIN}/config/listener"), "/v3/console/cs/config/listener"] {
-        let shown = data(&server, &format!("{api}?dataId=who-listens&groupName=G"));
-        assert_eq!((&shown["queryType"], &shown["listenersStatus"]), (&json!("config"), &expected));
+        let listeners = data(&server, &format!("{api}?dataId=who-listens&groupName=G"));
+        assert_eq!(
+            (&listeners["queryType"], &listeners["listenersStatus"]),
+            (&json!("config"), &expected)
+        );
     }
     let path = "/nacos/v1/cs/listener?ip=192.0.2.99";
     assert_eq!(get(&server, path)["lisentersGroupkeyStatus"], json!({"who-listens+G": md5}));
     for api in [&format!("{ADMIN}/listener"), "/v3/console/cs/config/listener/ip"] {
-        let shown = data(&server, &format!("{api}?ip=192.0.2.99"));
+        let listeners = data(&server, &format!("{api}?ip=192.0.2.99"));
         let expected = json!({"who-listens+G+public": md5});
-        assert_eq!((&shown["queryType"], &shown["listenersStatus"]), (&json!("ip"), &expected));
+        assert_eq!(
+            (&listeners["queryType"], &listeners["listenersStatus"]),
+            (&json!("ip"), &expected)
+        );
         let other = data(&server, &format!("{api}?ip=192.0.2.99&namespaceId=elsewhere"));
         assert_eq!(other["listenersStatus"], json!({}));
     }
     send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=who-listens&group=G"));
-    assert_eq!(held.response().expect("told").text(), "who-listens%02G%01\n");
+    assert_eq!(pending.response().expect("told").text(), "who-listens%02G%01\n");
 }
 
 #[test]
@@ -376,16 +387,16 @@ fn quotas_are_set_and_shown() {
     let server = shared_server();
     publish_ok(&server, "quota", "q", "x", "");
     let path = "/nacos/v1/cs/capacity?tenant=quota";
-    let shown = get(&server, path)["data"].clone();
+    let capacity = get(&server, path)["data"].clone();
     let numbers = ["quota", "usage", "maxSize", "maxAggrCount", "maxAggrSize"];
-    let of = |shown: &Value| numbers.map(|name| shown[name].as_i64().expect("a number"));
-    assert_eq!(of(&shown), [200, 1, 102_400, 10_000, 1_024]);
-    assert_eq!(shown["namespaceId"], "quota");
+    let values = |capacity: &Value| numbers.map(|name| capacity[name].as_i64().expect("a number"));
+    assert_eq!(values(&capacity), [200, 1, 102_400, 10_000, 1_024]);
+    assert_eq!(capacity["namespaceId"], "quota");
     let set = send_ok(&server, "POST", &format!("{path}&quota=7"));
     assert_eq!(set.json()["data"], true);
     let admin = format!("{ADMIN}/capacity?namespaceId=quota");
     assert_eq!(send_ok(&server, "POST", &format!("{admin}&maxSize=9")).json()["data"], true);
-    assert_eq!(of(&data(&server, &admin)), [7, 1, 9, 10_000, 1_024]);
+    assert_eq!(values(&data(&server, &admin)), [7, 1, 9, 10_000, 1_024]);
     let bare = format!("{ADMIN}/capacity");
     assert_eq!(status_and_code(&send(&server, "GET", &bare)), (400, 10_000));
     assert_eq!(status_and_code(&send(&server, "POST", &admin)), (400, 10_000));
@@ -413,9 +424,9 @@ fn exceeded_quota_has_its_own_error_code() {
 fn namespaces_are_managed_through_v1_v2_and_v3() {
     let server = shared_server();
     let v1 = "/nacos/v1/console/namespaces";
-    let made = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
-    assert_eq!(send_ok(&server, "POST", &made).text(), "true");
-    assert_eq!(send_ok(&server, "POST", &made).text(), "false", "it is there");
+    let create = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
+    assert_eq!(send_ok(&server, "POST", &create).text(), "true");
+    assert_eq!(send_ok(&server, "POST", &create).text(), "false", "it is there");
     assert_eq!(
         send_ok(&server, "POST", &format!("{v1}?customNamespaceId=a.b&namespaceName=n")).text(),
         "false"
@@ -449,12 +460,12 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
         ("/nacos/v3/admin/core/namespace", "namespaceId"),
         ("/v3/console/core/namespace", "customNamespaceId"),
     ] {
-        let of = |id: &str| format!("{api}?{key}={id}&namespaceId={id}&namespaceName=N");
-        assert_eq!(send_ok(&server, "POST", &of("space2")).json()["data"], true, "{api}");
-        assert_eq!(status_and_code(&send(&server, "POST", &of("space2"))), (400, 22_002));
-        assert_eq!(status_and_code(&send(&server, "POST", &of("a%20b"))), (400, 22_000));
-        assert_eq!(send_ok(&server, "PUT", &of("space2")).json()["data"], true);
-        assert_eq!(status_and_code(&send(&server, "PUT", &of("space3"))), (404, 22_001));
+        let target = |id: &str| format!("{api}?{key}={id}&namespaceId={id}&namespaceName=N");
+        assert_eq!(send_ok(&server, "POST", &target("space2")).json()["data"], true, "{api}");
+        assert_eq!(status_and_code(&send(&server, "POST", &target("space2"))), (400, 22_002));
+        assert_eq!(status_and_code(&send(&server, "POST", &target("a%20b"))), (400, 22_000));
+        assert_eq!(send_ok(&server, "PUT", &target("space2")).json()["data"], true);
+        assert_eq!(status_and_code(&send(&server, "PUT", &target("space3"))), (404, 22_001));
         let list = data(&server, &format!("{api}/list"));
         assert!(list.as_array().expect("a list").iter().any(|one| one["namespace"] == "space2"));
         assert_eq!(
@@ -495,12 +506,12 @@ fn switches_published_over_grpc_apply_to_long_polls() {
     );
     let poll = "Listening-Configs=quiet%02G%02%01";
     let lines = "Long-Pulling-Timeout: 1\r\ncontent-type: application/x-www-form-urlencoded\r\n";
-    let began = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     let path = format!("{CONFIGS}/listener");
-    let answer = send_with(&server, "POST", &path, lines, poll.as_bytes());
-    assert_eq!((answer.status, answer.text()), (200, ""));
+    let response = send_with(&server, "POST", &path, lines, poll.as_bytes());
+    assert_eq!((response.status, response.text()), (200, ""));
     // Without the switch it is held for ten seconds.
-    assert!(began.elapsed() < std::time::Duration::from_secs(9), "{:?}", began.elapsed());
+    assert!(started_at.elapsed() < std::time::Duration::from_secs(9), "{:?}", started_at.elapsed());
     let path = "/nacos/v1/cs/configs?dataId=com.alibaba.nacos.meta.switch&group=DEFAULT_GROUP";
     assert_eq!(send_ok(&server, "DELETE", path).text(), "true");
 }
@@ -508,8 +519,8 @@ fn switches_published_over_grpc_apply_to_long_polls() {
 /// With the v1 variants and v2 switched off, the requests of 1.x SDKs still work.
 #[test]
 fn compatibility_switches_disable_admin_routes_but_not_sdk_routes() {
-    let off =
-        ["admin", "console"].map(|of| format!("nacos.core.api.compatibility.{of}.enabled=false"));
+    let off = ["admin", "console"]
+        .map(|scope| format!("nacos.core.api.compatibility.{scope}.enabled=false"));
     let server = Server::start_with(&["-D", &off[0], "-D", &off[1]]);
     publish_ok(&server, "", "d", "x", "");
     let get =

@@ -1,7 +1,7 @@
 //! The atomic batch over HTTP and the typed API.
 
 use crate::wire::support::*;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_proto::typed::config::{
     BatchWriteConfigsRequest, BatchWriteConfigsResponse, ConfigWrite, Key,
 };
@@ -132,10 +132,10 @@ fn the_typed_api_writes_all_or_none() {
     };
     let call = |writes: Vec<ConfigWrite>, validate_only| {
         let path = "/nacre.config.v1.ConfigService/BatchWriteConfigs";
-        let mut call: Messages<BatchWriteConfigsResponse> =
-            Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        let mut call: GrpcStream<BatchWriteConfigsResponse> =
+            GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
         call.send(&BatchWriteConfigsRequest { writes, validate_only }).unwrap();
-        call.end().unwrap();
+        call.half_close().unwrap();
         let response = call.response(WAIT).unwrap();
         response.map(|it| it.md5s).map_err(|text| text.split(' ').next().unwrap().to_owned())
     };

@@ -74,16 +74,16 @@ fn export_is_imported_with_each_conflict_policy() {
     assert!(name.ends_with(".zip") && file.body.starts_with(b"PK"), "{name}");
 
     let path = |policy: &str| format!("{ADMIN}/import?namespaceId=files-to&policy={policy}");
-    let done = report(&import(&server, &path("ABORT"), &file.body));
-    assert_eq!(done, (0, json!({"succCount": 3, "skipCount": 0})));
+    let result = report(&import(&server, &path("ABORT"), &file.body));
+    assert_eq!(result, (0, json!({"succCount": 3, "skipCount": 0})));
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("\u{4f60}"));
-    let found = detail(&server, "files-to", "a.yaml");
-    assert_eq!((&found["type"], &found["desc"]), (&json!("yaml"), &json!("it's \"a\"")));
-    assert_eq!(found["appName"], "shop");
+    let imported = detail(&server, "files-to", "a.yaml");
+    assert_eq!((&imported["type"], &imported["desc"]), (&json!("yaml"), &json!("it's \"a\"")));
+    assert_eq!(imported["appName"], "shop");
 
     // Only the file's second config exists, with different content.
-    for gone in ["a.yaml", "c"] {
-        let path = format!("{CONFIGS}?dataId={gone}&group=G&tenant=files-to");
+    for data_id in ["a.yaml", "c"] {
+        let path = format!("{CONFIGS}?dataId={data_id}&group=G&tenant=files-to");
         send_ok(&server, "DELETE", &path);
     }
     publish_ok(&server, "files-to", "b", "changed", "");
@@ -134,8 +134,8 @@ fn large_export_is_streamed_and_can_be_imported() {
     let grown = server.anonymous_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "{grown} bytes");
     let path = format!("{ADMIN}/import?namespaceId=files-long-to&policy=ABORT");
-    let done = report(&import(&server, &path, &file.body));
-    assert_eq!(done, (0, json!({"succCount": 60, "skipCount": 0})));
+    let result = report(&import(&server, &path, &file.body));
+    assert_eq!(result, (0, json!({"succCount": 60, "skipCount": 0})));
     let last = self::content(&server, "files-long-to", "long-59");
     assert!(last.as_deref() == Some(&*content));
     // A client that disconnects during an export leaves nothing behind, and its permit is released.
@@ -171,9 +171,9 @@ fn slow_export_readers_do_not_block_searches() {
     let mut readers: Vec<RawConnection> = (0..4).map(|_| RawConnection::connect(&server)).collect();
     readers.iter_mut().for_each(|reader| reader.begin("GET", &export, "", b""));
     until_metric(&server, "nacre_config_exports", 4.0);
-    let refused = send(&server, "GET", &export);
-    let sentence = "Too many concurrent exports, please try again later.";
-    assert_eq!((refused.status, &refused.json()["data"]), (503, &sentence.into()));
+    let rejected = send(&server, "GET", &export);
+    let message = "Too many concurrent exports, please try again later.";
+    assert_eq!((rejected.status, &rejected.json()["data"]), (503, &message.into()));
     until_metric(&server, r#"nacre_limit_reached_total{limit="exports"}"#, 1.0);
     // Content searches also run off the core, but have their own permits.
     for _ in 0..6 {
@@ -202,8 +202,8 @@ fn v1_and_console_routes_export_and_import() {
         report(&import(&server, &to, &v2.body)),
         (200, json!({"succCount": 1, "skipCount": 0}))
     );
-    let found = detail(&server, "files-v1-to", "a.yaml");
-    assert_eq!((&found["configTags"], &found["type"]), (&json!("x,y"), &json!("yaml")));
+    let imported = detail(&server, "files-v1-to", "a.yaml");
+    assert_eq!((&imported["configTags"], &imported["type"]), (&json!("x,y"), &json!("yaml")));
     let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&tenant=files-v1"));
     assert_eq!(
         report(&import(&server, &to, &old.body)),
@@ -234,8 +234,8 @@ fn invalid_files_are_rejected_with_their_codes() {
     let policy = import(&server, &format!("{path}&policy=ALL"), &old.body);
     assert_eq!((policy.status, &policy.json()["code"]), (400, &json!(20_002)));
     let lines = "content-type: multipart/form-data; boundary=edge\r\n";
-    let answer = send_with(&server, "POST", &path, lines, b"--edge");
-    assert_eq!(answer.status, 400);
+    let response = send_with(&server, "POST", &path, lines, b"--edge");
+    assert_eq!(response.status, 400);
     send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=files-old&group=G"));
 }
 
@@ -260,8 +260,8 @@ fn configs_are_cloned() {
                       {"cfgId": id("b"), "dataId": "b2", "group": "G"}]);
     assert_eq!(report(&post(&v1, &body)), (200, json!({"succCount": 2, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "b2").as_deref(), Some("two"));
-    let found = detail(&server, "clone-to", "a");
-    assert_eq!((&found["type"], &found["desc"]), (&json!("json"), &json!("about")));
+    let cloned = detail(&server, "clone-to", "a");
+    assert_eq!((&cloned["type"], &cloned["desc"]), (&json!("json"), &json!("about")));
     let admin = format!("{ADMIN}/clone?namespaceId=clone-to&policy=SKIP");
     let body = json!([{"configId": id("a"), "targetDataId": "a", "targetGroupName": "G"}]);
     let expected = json!({"succCount": 0, "skipCount": 1, "skipData": [named("a")]});

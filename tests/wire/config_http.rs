@@ -67,7 +67,6 @@ fn poll_once(server: &Server, records: &str, headers: &str) -> Response {
     send_poll(server, records, headers).response().expect("an answer")
 }
 
-/// A config client over gRPC.
 fn config_client(server: &Server) -> Client {
     client_as(server, Profile::module("config"))
 }
@@ -77,8 +76,8 @@ fn a_config_is_published_read_and_removed_as_1_4_8_does() {
     let server = shared_server();
     let missing = send(&server, "GET", &target("http_life", ""));
     assert_eq!((missing.status, missing.text()), (404, "config data not exist\n"));
-    let answer = publish(&server, "http_life", "a: v1 \u{e9}\n", "type=yaml&appName=&tenant=");
-    assert_eq!((answer.status, answer.text()), (200, "true"));
+    let response = publish(&server, "http_life", "a: v1 \u{e9}\n", "type=yaml&appName=&tenant=");
+    assert_eq!((response.status, response.text()), (200, "true"));
     let found = send_ok(&server, "GET", &target("http_life", "&tenant="));
     assert_eq!(found.text(), "a: v1 \u{e9}\n");
     for (name, value) in [
@@ -125,8 +124,8 @@ fn python_and_npm_request_styles_are_accepted() {
 fn v2_and_v3_responses_use_envelopes() {
     let server = shared_server();
     let v2 = "/nacos/v2/cs/config?dataId=http_v2&group=G&namespaceId=ns2";
-    let yes = json!({"code": 0, "message": "success", "data": true});
-    assert_eq!(send_ok(&server, "POST", &format!("{v2}&content=here")).json(), yes);
+    let success = json!({"code": 0, "message": "success", "data": true});
+    assert_eq!(send_ok(&server, "POST", &format!("{v2}&content=here")).json(), success);
     let found = send_ok(&server, "GET", v2);
     assert_eq!(found.json(), json!({"code": 0, "message": "success", "data": "here"}));
     assert_eq!(found.header("config-type"), Some("text"));
@@ -138,9 +137,9 @@ fn v2_and_v3_responses_use_envelopes() {
     let other = send(&server, "GET", "/nacos/v2/cs/config?dataId=http_v2&group=G");
     assert_eq!((other.status, &other.json()["code"]), (404, &json!(20_004)), "another namespace");
     assert_eq!(other.json()["data"], "config data not exist");
-    assert_eq!(send_ok(&server, "DELETE", v2).json(), yes);
-    let gone = send_ok(&server, "GET", v3).json();
-    assert_eq!((&gone["code"], &gone["data"]), (&json!(20_004), &Value::Null));
+    assert_eq!(send_ok(&server, "DELETE", v2).json(), success);
+    let removed = send_ok(&server, "GET", v3).json();
+    assert_eq!((&removed["code"], &removed["data"]), (&json!(20_004), &Value::Null));
     let short = send(&server, "POST", "/nacos/v2/cs/config?dataId=a&group=G");
     assert_eq!((short.status, &short.json()["code"]), (400, &json!(10_000)));
 }
@@ -214,18 +213,18 @@ fn long_poll_returns_immediately_or_on_change() {
     let first = poll_once(&server, &current, &first);
     assert_eq!((first.status, first.text()), (200, ""));
 
-    let held = format!("{current}{}", record("http_poll_2", "", ""));
-    let mut held = send_poll(&server, &held, LONG);
+    let pending = format!("{current}{}", record("http_poll_2", "", ""));
+    let mut pending = send_poll(&server, &pending, LONG);
     until_metric(&server, LONG_POLLS, 1.0);
     publish_ok(&server, "http_poll_2", "new");
-    let response = held.response().expect("told");
+    let response = pending.response().expect("told");
     assert_eq!(response.text(), "http_poll_2%02G%01\n", "that one and no other");
     // The connection stays usable.
-    assert_eq!(held.request("GET", &target("http_poll_2", "")).text(), "new");
-    let mut held = send_poll(&server, &current, LONG);
+    assert_eq!(pending.request("GET", &target("http_poll_2", "")).text(), "new");
+    let mut pending = send_poll(&server, &current, LONG);
     until_metric(&server, LONG_POLLS, 1.0);
     send_ok(&server, "DELETE", &target("http_poll", ""));
-    assert_eq!(held.response().expect("told").text(), "http_poll%02G%01\n", "gone is a change");
+    assert_eq!(pending.response().expect("told").text(), "http_poll%02G%01\n", "gone is a change");
 }
 
 /// Needs its own server: the gauge counts the polls of all tests.
@@ -235,10 +234,10 @@ fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     let started_at = Instant::now();
     let nothing = record("http_quiet", "", "");
     let mut shortest = send_poll(&server, &nothing, "Long-Pulling-Timeout: 1\r\n");
-    let left = send_poll(&server, &nothing, LONG);
+    let disconnected = send_poll(&server, &nothing, LONG);
     let mut stopped = send_poll(&server, &nothing, LONG);
     until_metric(&server, LONG_POLLS, 3.0);
-    drop(left);
+    drop(disconnected);
     until("who left is forgotten", || metric(&server, LONG_POLLS) == 2.0);
     let response = shortest.response().expect("an answer");
     assert_eq!((response.status, response.text()), (200, ""));
@@ -279,11 +278,11 @@ fn http_and_grpc_share_the_same_configs() {
     assert_eq!(found["content"], "over HTTP");
 
     let md5 = found["md5"].as_str().expect("md5");
-    let mut held = send_poll(&server, &record("http_both", md5, "%02public"), LONG);
+    let mut pending = send_poll(&server, &record("http_both", md5, "%02public"), LONG);
     until_metric(&server, LONG_POLLS, 1.0);
     let body = json!({"dataId": "http_both", "group": "G", "tenant": "", "content": "over gRPC"});
     call(&client, "ConfigPublishRequest", &body);
-    assert_eq!(held.response().expect("told").text(), "http_both%02G%02public%01\n");
+    assert_eq!(pending.response().expect("told").text(), "http_both%02G%02public%01\n");
     assert_eq!(content(&server, "http_both").as_deref(), Some("over gRPC"));
     let body = json!({"dataId": "http_both", "group": "G", "tenant": ""});
     call(&client, "ConfigRemoveRequest", &body);
@@ -347,7 +346,7 @@ fn bad_input_is_rejected_with_nacos_messages() {
     let json = "content-type: application/json\r\n";
     let response = http.request_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
     assert_eq!(response.status, 400, "JSON is no form");
-    // Of duplicate parameters the first counts.
+    // For duplicate parameters, the first wins.
     let twice = target("http_first", "&content=1&content=2&dataId=http_second");
     send_ok(&server, "POST", &twice);
     assert_eq!(content(&server, "http_first").as_deref(), Some("1"));

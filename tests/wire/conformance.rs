@@ -25,8 +25,8 @@ fn server_check_works_before_any_stream_and_names_the_peer() {
     assert_eq!(peer, format!("127.0.0.1_{}", client.local_addr().port()));
     assert!(client.server_check().unwrap().support_ability_negotiation);
     // The body is not even parsed (section 4, row 2).
-    let answer = client.call_raw("ServerCheckRequest", b"no json", &[]).unwrap();
-    assert_eq!(answer.json().unwrap()["connectionId"], id);
+    let response = client.call_raw("ServerCheckRequest", b"no json", &[]).unwrap();
+    assert_eq!(response.json().unwrap()["connectionId"], id);
 }
 
 #[test]
@@ -45,15 +45,15 @@ fn connection_id_is_stable_and_unique() {
 #[test]
 fn health_check_is_301_before_setup_and_success_after() {
     let server = shared_server();
-    let answer = call(&unary_client(&server), "HealthCheckRequest", &json!({}));
+    let response = call(&unary_client(&server), "HealthCheckRequest", &json!({}));
     assert_eq!(
-        outcome(&answer),
+        outcome(&response),
         expected_outcome("ErrorResponse", 500, 301, "Connection is unregistered.")
     );
-    assert_eq!(answer.json().unwrap()["success"], false);
-    let answer = call(&client(&server), "HealthCheckRequest", &json!({}));
-    assert_eq!(outcome(&answer), expected_outcome("HealthCheckResponse", 200, 0, ""));
-    assert_eq!(answer.json().unwrap()["success"], true);
+    assert_eq!(response.json().unwrap()["success"], false);
+    let response = call(&client(&server), "HealthCheckRequest", &json!({}));
+    assert_eq!(outcome(&response), expected_outcome("HealthCheckResponse", 200, 0, ""));
+    assert_eq!(response.json().unwrap()["success"], true);
 }
 
 #[test]
@@ -70,9 +70,9 @@ fn unknown_types_are_302_even_unregistered() {
             "ConnectionSetupRequest",
             "ErrorResponse",
         ] {
-            let answer = call(&client, kind, &json!({}));
-            let wanted = expected_outcome("ErrorResponse", 500, 302, "RequestHandler Not Found");
-            assert_eq!(outcome(&answer), wanted, "{kind:?}");
+            let response = call(&client, kind, &json!({}));
+            let expected = expected_outcome("ErrorResponse", 500, 302, "RequestHandler Not Found");
+            assert_eq!(outcome(&response), expected, "{kind:?}");
         }
     }
 }
@@ -85,11 +85,11 @@ fn requests_without_a_handler_are_302_and_only_working_abilities_are_announced()
         assert_eq!(outcome(&call(&client, kind, &json!({}))).2, 302, "{kind}");
     }
     let abilities = client.server_abilities().unwrap();
-    let named = |wanted: bool| {
-        let named = abilities.iter().filter(|(_, on)| **on == wanted);
+    let named = |is_enabled: bool| {
+        let named = abilities.iter().filter(|(_, on)| **on == is_enabled);
         named.map(|(key, _)| key.as_str()).collect::<Vec<_>>()
     };
-    let built = [
+    let implemented = [
         "agent",
         "agentCardV1",
         "fuzzyWatch",
@@ -98,7 +98,7 @@ fn requests_without_a_handler_are_302_and_only_working_abilities_are_announced()
         "mcpDraftRelease",
         "supportPersistentInstanceByGrpc",
     ];
-    assert_eq!(named(true), built, "only what works is announced (7.2)");
+    assert_eq!(named(true), implemented, "only what works is announced (7.2)");
     assert!(named(false).is_empty());
 }
 
@@ -113,9 +113,9 @@ fn cluster_types_on_the_sdk_port_are_502() {
             "DistroDataRequest",
             "ConfigChangeClusterSyncRequest",
         ] {
-            let answer = call(&client, kind, &json!({}));
+            let response = call(&client, kind, &json!({}));
             let text = format!(" invoke {kind} from sdk is forbidden");
-            assert_eq!(outcome(&answer), expected_outcome("ErrorResponse", 500, 502, &text));
+            assert_eq!(outcome(&response), expected_outcome("ErrorResponse", 500, 502, &text));
         }
     }
     until_metric(&server, r#"nacre_refusals_total{class="cluster_only"}"#, 10.0);
@@ -128,13 +128,13 @@ fn bad_json_is_502() {
     let deep = format!(r#"{{"serviceName":{}1{}}}"#, "[".repeat(50_000), "]".repeat(50_000));
     for body in ["", "{", "[]x", "{\"instance\":7}", "\u{fffd}", "{\"serviceName\":\"\\x\"}", &deep]
     {
-        let answer = client.call_raw("InstanceRequest", body.as_bytes(), &[]).unwrap();
-        let (kind, result, error, _) = outcome(&answer);
-        let shown = &body[..body.len().min(40)];
-        assert_eq!((kind.as_str(), result, error), ("ErrorResponse", 500, 502), "{shown:?}");
+        let response = client.call_raw("InstanceRequest", body.as_bytes(), &[]).unwrap();
+        let (kind, result, error, _) = outcome(&response);
+        let prefix = &body[..body.len().min(40)];
+        assert_eq!((kind.as_str(), result, error), ("ErrorResponse", 500, 502), "{prefix:?}");
     }
-    let answer = client.call_raw("InstanceRequest", b"null", &[]).unwrap();
-    assert_eq!(outcome(&answer), expected_outcome("ErrorResponse", 500, 502, "Invalid request"));
+    let response = client.call_raw("InstanceRequest", b"null", &[]).unwrap();
+    assert_eq!(outcome(&response), expected_outcome("ErrorResponse", 500, 502, "Invalid request"));
     until_metric(&server, r#"nacre_refusals_total{class="malformed"}"#, 8.0);
 }
 
@@ -168,7 +168,7 @@ fn a_setup_with_an_ability_table_even_empty_is_acknowledged_within_100_ms() {
 }
 
 fn setup_ack_after(server: &Server) -> Duration {
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let sent = Instant::now();
     peer.send_setup(1, br#"{"labels":{"module":"naming"},"abilityTable":{}}"#).unwrap();
     let frame = peer.expect(WAIT, |frame| frame.is(kind::DATA, 1)).unwrap();
@@ -185,7 +185,7 @@ fn setup_ack_after(server: &Server) -> Duration {
 #[test]
 fn stream_gets_response_headers_when_it_opens() {
     let server = shared_server();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let block = header_block("/BiRequestStream/requestBiStream");
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
     let frame = peer.expect(WAIT, |frame| frame.head.stream == 1).unwrap();
@@ -204,14 +204,15 @@ fn a_setup_without_an_ability_table_gets_no_acknowledgement() {
 #[test]
 fn only_naming_and_ai_connections_publish() {
     let server = shared_server();
-    for (module, may) in [("naming", true), ("ai", true), ("config", false), ("lock", false)] {
+    for (module, is_allowed) in [("naming", true), ("ai", true), ("config", false), ("lock", false)]
+    {
         let client = client_as(&server, Profile::module(module));
         let service = service(&format!("conformance-module-{module}"));
-        let done = client.register(&service, &instance("10.0.0.1", 1, &[]));
-        match done {
-            Ok(()) => assert!(may, "{module}"),
+        let result = client.register(&service, &instance("10.0.0.1", 1, &[]));
+        match result {
+            Ok(()) => assert!(is_allowed, "{module}"),
             Err(error) => {
-                assert!(!may && error.error_code() == Some(-401), "{module}: {error}");
+                assert!(!is_allowed && error.error_code() == Some(-401), "{module}: {error}");
                 let id = client.connection_id().unwrap();
                 let text = format!("Client [{id}] connection already disconnect");
                 assert!(error.to_string().contains(&text), "{error}");
@@ -262,8 +263,8 @@ fn message_just_under_ten_mib_is_accepted() {
     let client = client(&server);
     let mut body = br#"{"serviceName":"conformance-large","groupName":"DEFAULT_GROUP"}"#.to_vec();
     body.resize(MESSAGE_BYTES_MAX - 256, b' ');
-    let answer = client.call_raw("ServiceQueryRequest", &body, &[]).unwrap();
-    assert_eq!(outcome(&answer), expected_outcome("QueryServiceResponse", 200, 0, ""));
+    let response = client.call_raw("ServiceQueryRequest", &body, &[]).unwrap();
+    assert_eq!(outcome(&response), expected_outcome("QueryServiceResponse", 200, 0, ""));
 }
 
 #[test]
@@ -302,8 +303,8 @@ fn invalid_parameters_get_400_with_nacos_messages() {
         body["instance"]["metadata"] = json!({});
         *body.pointer_mut(path).unwrap() = value;
         let text = format!("Param check invalid:{reason}");
-        let wanted = expected_outcome("InstanceResponse", 500, 400, &text);
-        assert_eq!(outcome(&call(&client, "InstanceRequest", &body)), wanted, "{path}");
+        let expected = expected_outcome("InstanceResponse", 500, 400, &text);
+        assert_eq!(outcome(&call(&client, "InstanceRequest", &body)), expected, "{path}");
     }
     until_metric(&server, r#"nacre_refusals_total{class="parameter"}"#, 13.0);
 }
@@ -344,8 +345,8 @@ fn an_unsupported_operation_is_400() {
         ("BatchInstanceRequest", "updateInstance"),
         ("NamingFuzzyWatchRequest", "LOOK"),
     ] {
-        let answer = call(&client, request, &body);
-        let (_, result, error, text) = outcome(&answer);
+        let response = call(&client, request, &body);
+        let (_, result, error, text) = outcome(&response);
         assert!(result != 200 && error == 400, "{request}: {result} {error}");
         assert!(text.contains(&format!("Unsupported request type {operation}")), "{text}");
     }
@@ -378,11 +379,11 @@ fn both_ip_families_are_served() {
     let server = Server::start_with(&["-D", "nacos.remote.grpc.listen.ip=127.0.0.1,::1"]);
     let address =
         std::net::SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, server.grpc_address().port()));
-    let six = Client::connect(address, Profile::default()).unwrap();
-    let id = six.connection_id().unwrap();
-    assert!(id.ends_with(&format!("_{}", six.local_addr().port())), "{id}");
+    let ipv6_client = Client::connect(address, Profile::default()).unwrap();
+    let id = ipv6_client.connection_id().unwrap();
+    assert!(id.ends_with(&format!("_{}", ipv6_client.local_addr().port())), "{id}");
     let service = service("families");
-    six.register(&service, &instance("fe80::1", 80, &[])).unwrap();
+    ipv6_client.register(&service, &instance("fe80::1", 80, &[])).unwrap();
     let found = client(&server).query(&service, "", false).unwrap();
     assert_eq!(found.hosts[0].ip, "fe80::1");
 }
@@ -391,7 +392,7 @@ fn both_ip_families_are_served() {
 fn gzip_requests_get_uncompressed_responses() {
     use std::io::Write;
     let server = shared_server();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let mut plain = Vec::new();
     envelope::encode("ServerCheckRequest", "", &[], b"{}", &mut plain);
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -403,16 +404,16 @@ fn gzip_requests_get_uncompressed_responses() {
     let block = header_block_with("/Request/request", &[("grpc-encoding", "gzip")]);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).unwrap();
-    let answer = peer.read_response(1, WAIT).unwrap();
-    assert_eq!(answer.header("grpc-status"), Some("0"));
-    let (message, _) = envelope::split_message(&answer.data).unwrap().unwrap();
+    let response = peer.read_response(1, WAIT).unwrap();
+    assert_eq!(response.header("grpc-status"), Some("0"));
+    let (message, _) = envelope::split_message(&response.data).unwrap().unwrap();
     assert_eq!(envelope::decode(message).unwrap().kind, "ServerCheckResponse");
 }
 
 #[test]
 fn expired_deadline_returns_status_4() {
     let server = shared_server();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let block = header_block_with("/Request/request", &[("grpc-timeout", "200m")]);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
     // The message is never sent.
@@ -421,31 +422,31 @@ fn expired_deadline_returns_status_4() {
 }
 
 /// Calls of a client with Nagle's algorithm, and how many of the last ones are measured: the kernel
-/// acknowledges the first segments of a connection at once anyway.
+/// acknowledges a connection's first segments immediately anyway.
 const NAGLE_CALLS: u32 = 200;
 const NAGLE_MEASURED: usize = 100;
-/// Half of the kernel's shortest delay of an acknowledgement.
+/// Half of the kernel's minimum delayed-ACK timeout.
 const NAGLE_MEDIAN_MAX: Duration = Duration::from_millis(20);
 
 #[test]
 fn a_client_without_nodelay_does_not_wait_for_delayed_acknowledgements() {
     let server = shared_server();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     peer.socket().set_nodelay(false).unwrap();
     let block = nacre_client::raw::header_block("/Request/request");
     let mut message = Vec::new();
     envelope::encode_message("ServerCheckRequest", "", &[], b"{}", &mut message);
-    let mut took: Vec<Duration> = (0..NAGLE_CALLS)
+    let mut latencies: Vec<Duration> = (0..NAGLE_CALLS)
         .map(|number| {
             let stream = 2 * number + 1;
-            let began = Instant::now();
+            let started_at = Instant::now();
             peer.send_frame(kind::HEADERS, flag::END_HEADERS, stream, &block).unwrap();
             peer.send_frame(kind::DATA, flag::END_STREAM, stream, &message).unwrap();
             assert_eq!(peer.read_response(stream, WAIT).unwrap().header("grpc-status"), Some("0"));
-            began.elapsed()
+            started_at.elapsed()
         })
         .collect();
-    let measured = &mut took[NAGLE_CALLS as usize - NAGLE_MEASURED..];
+    let measured = &mut latencies[NAGLE_CALLS as usize - NAGLE_MEASURED..];
     measured.sort_unstable();
     let median = measured[NAGLE_MEASURED / 2];
     assert!(median <= NAGLE_MEDIAN_MAX, "{median:?}");

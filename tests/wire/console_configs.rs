@@ -8,7 +8,7 @@ use nacre_testkit::server::Server;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-const ROWS: &str = "/nacos/v3/console/nacre";
+const ROUTE_PREFIX: &str = "/nacos/v3/console/nacre";
 
 /// Encodes a form, percent-encoding every byte of the values.
 fn form(values: &[(&str, &str)]) -> String {
@@ -17,7 +17,6 @@ fn form(values: &[(&str, &str)]) -> String {
     values.iter().map(pair).collect::<Vec<_>>().join("&")
 }
 
-/// Sends a request and returns the `data` of its response.
 fn request_data(
     server: &Server,
     method: &str,
@@ -45,7 +44,7 @@ fn publish(server: &Server, namespace: &str, data_id: &str, content: &str, token
 
 fn review(server: &Server, data_id: &str, more: &[(&str, &str)]) -> Value {
     let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", data_id)];
-    request_data(server, "POST", &format!("{ROWS}/review"), &[&name[..], more].concat(), "")
+    request_data(server, "POST", &format!("{ROUTE_PREFIX}/review"), &[&name[..], more].concat(), "")
 }
 
 #[test]
@@ -54,32 +53,32 @@ fn review_previews_the_effect_of_a_publish() {
     let first = publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 3\n", "");
     let mine = "a: 9\nb: 2\nc: 3\nc: 4\n";
     let sent = [("content", mine), ("type", "yaml"), ("baseMd5", &*first)];
-    let found = review(&server, "reviewed", &sent);
-    assert_eq!(found["now"]["md5"], *first);
-    let problem = &found["problems"][0];
+    let result = review(&server, "reviewed", &sent);
+    assert_eq!(result["now"]["md5"], *first);
+    let problem = &result["problems"][0];
     assert_eq!((&problem["line"], &problem["column"]), (&json!(4), &json!(1)), "{problem}");
-    assert_eq!((&found["changes"]["added"], &found["changes"]["cut"]), (&json!(2), &json!(1)));
+    assert_eq!((&result["changes"]["added"], &result["changes"]["cut"]), (&json!(2), &json!(1)));
     let cut =
         json!({"kind": "-", "before": 1, "after": null, "parts": ["a: ", "1"], "isOpen": false});
-    assert_eq!(found["changes"]["hunks"][0][0], cut);
-    assert_eq!((&found["merge"], &found["deleted"]), (&Value::Null, &Value::Null));
+    assert_eq!(result["changes"]["hunks"][0][0], cut);
+    assert_eq!((&result["merge"], &result["deleted"]), (&Value::Null, &Value::Null));
 
     // Another user publishes: changes to different lines are merged, and changes to the same line
     // conflict.
     publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 5\n", "");
-    let joined = |content| {
+    let merged = |content| {
         let sent = [("content", content), ("type", "yaml"), ("baseMd5", &*first)];
         review(&server, "reviewed", &sent)["merge"].take()
     };
-    assert_eq!(joined("a: 9\nb: 2\nc: 3\n"), json!([{"text": "a: 9\nb: 2\nc: 5\n"}]));
-    let asked = json!([{"text": "a: 1\nb: 2\n"}, {"mine": "c: 4\n", "theirs": "c: 5\n"}]);
-    assert_eq!(joined("a: 1\nb: 2\nc: 4\n"), asked);
+    assert_eq!(merged("a: 9\nb: 2\nc: 3\n"), json!([{"text": "a: 9\nb: 2\nc: 5\n"}]));
+    let conflict = json!([{"text": "a: 1\nb: 2\n"}, {"mine": "c: 4\n", "theirs": "c: 5\n"}]);
+    assert_eq!(merged("a: 1\nb: 2\nc: 4\n"), conflict);
 
     let named = "/nacos/v3/console/cs/config?namespaceId=public&groupName=G&dataId=reviewed";
     nacre_testkit::http::send_ok(&server, "DELETE", named);
-    let found = review(&server, "reviewed", &[("content", "a: 1\n"), ("baseMd5", &*first)]);
-    assert_eq!((&found["now"], &found["merge"]), (&Value::Null, &Value::Null));
-    assert_eq!(found["deleted"]["srcIp"], "127.0.0.1");
+    let result = review(&server, "reviewed", &[("content", "a: 1\n"), ("baseMd5", &*first)]);
+    assert_eq!((&result["now"], &result["merge"]), (&Value::Null, &Value::Null));
+    assert_eq!(result["deleted"]["srcIp"], "127.0.0.1");
 }
 
 #[test]
@@ -140,12 +139,12 @@ fn a_merge_is_the_same_on_a_server_that_is_paused() {
     });
 }
 
-/// Creates the namespaces `local` and `there` with some configs, and a user who reads only `local`.
+/// Creates the namespaces `here` and `there` with some configs, and a user who reads only `here`.
 fn two_namespaces() -> (AuthServer, String) {
-    let town = AuthServer::start();
+    let auth = AuthServer::start();
     for id in ["here", "there"] {
         let path = "/nacos/v3/console/core/namespace";
-        town.admin_ok("POST", path, &format!("customNamespaceId={id}&namespaceName={id}"));
+        auth.admin_ok("POST", path, &format!("customNamespaceId={id}&namespaceName={id}"));
     }
     for (namespace, data_id, content) in [
         ("here", "pay.yaml", "url: a\n  Deep: é url\n"),
@@ -155,12 +154,12 @@ fn two_namespaces() -> (AuthServer, String) {
         ("there", "same", "1"),
         ("there", "only-there", "1"),
     ] {
-        publish(&town.server, namespace, data_id, content, &town.admin);
+        publish(&auth.server, namespace, data_id, content, &auth.admin);
     }
     let service = "namespaceId=there&serviceName=pay-api";
-    town.admin_ok("POST", "/nacos/v3/console/ns/service", service);
-    let reader = town.user("reader", "here:*:*", "r");
-    (town, reader)
+    auth.admin_ok("POST", "/nacos/v3/console/ns/service", service);
+    let reader = auth.user("reader", "here:*:*", "r");
+    (auth, reader)
 }
 
 fn names(rows: &Value) -> Vec<String> {
@@ -173,14 +172,14 @@ fn names(rows: &Value) -> Vec<String> {
 fn search_covers_only_readable_configs() {
     let (auth, reader) = two_namespaces();
     let find = |values: &[(&str, &str)], token: &str| {
-        request_data(&auth.server, "GET", &format!("{ROWS}/find"), values, token)
+        request_data(&auth.server, "GET", &format!("{ROUTE_PREFIX}/find"), values, token)
     };
     let all = find(&[("text", "PAY")], &auth.admin);
     assert_eq!(names(&all["configs"]), ["here/pay.yaml", "there/pay.yaml"]);
     assert_eq!(all["services"][0]["serviceName"], "pay-api");
-    let own = find(&[("text", "pay")], &reader);
+    let readable = find(&[("text", "pay")], &reader);
     assert_eq!(
-        (names(&own["configs"]), &own["services"]),
+        (names(&readable["configs"]), &readable["services"]),
         (vec!["here/pay.yaml".into()], &json!([]))
     );
 
@@ -210,11 +209,11 @@ fn search_covers_only_readable_configs() {
 #[test]
 fn comparison_lists_the_differences() {
     let (auth, reader) = two_namespaces();
-    let path = format!("{ROWS}/compare");
+    let path = format!("{ROUTE_PREFIX}/compare");
     let sides = [("namespaceId", "here"), ("with", "there")];
     let state = |row: &Value| {
-        let is_there = |side: &str| row[side]["md5"].is_string();
-        (row["dataId"].as_str().expect("a name").to_owned(), is_there("here"), is_there("there"))
+        let exists = |side: &str| row[side]["md5"].is_string();
+        (row["dataId"].as_str().expect("a name").to_owned(), exists("here"), exists("there"))
     };
     let mut from = String::new();
     let (mut found, mut same) = (Vec::new(), 0);
@@ -232,15 +231,15 @@ fn comparison_lists_the_differences() {
         [("only-here", true, false), ("only-there", false, true), ("pay.yaml", true, true)];
     assert_eq!(found, expected.map(|(name, here, there)| (name.to_owned(), here, there)));
     assert_eq!(same, 1);
-    let refused = auth.send("GET", &format!("{path}?{}", form(&sides)), "", &reader);
-    assert_eq!(refused.status, 403, "{}", refused.text());
-    let refused = auth.send(
+    let rejected = auth.send("GET", &format!("{path}?{}", form(&sides)), "", &reader);
+    assert_eq!(rejected.status, 403, "{}", rejected.text());
+    let rejected = auth.send(
         "POST",
-        &format!("{ROWS}/review"),
+        &format!("{ROUTE_PREFIX}/review"),
         "namespaceId=there&groupName=G&dataId=same&content=1",
         &reader,
     );
-    assert_eq!(refused.status, 403, "a review shows the text");
+    assert_eq!(rejected.status, 403, "a review shows the text");
 }
 
 #[test]
@@ -267,7 +266,6 @@ fn deleted_config_is_listed_until_it_is_recreated() {
     assert_eq!(names(&deleted()), ["public/two"]);
 }
 
-/// The longest text that can be reviewed, and the error for a longer one.
 #[test]
 fn review_is_limited_to_one_mib() {
     let server = shared_server();
@@ -279,10 +277,10 @@ fn review_is_limited_to_one_mib() {
         [[("content", &longer), ("before", &longest)], [("content", &longest), ("before", &longer)]]
     {
         let body = form(&values.map(|(name, text)| (name, text.as_str())));
-        let target = format!("{ROWS}/review?namespaceId=public&groupName=G&dataId=long");
-        let answer = crate::wire::auth::send(&server, "POST", &target, &body, "");
-        assert_eq!(answer.status, 400, "{}", answer.text());
-        let said = answer.text();
+        let target = format!("{ROUTE_PREFIX}/review?namespaceId=public&groupName=G&dataId=long");
+        let response = crate::wire::auth::send(&server, "POST", &target, &body, "");
+        assert_eq!(response.status, 400, "{}", response.text());
+        let said = response.text();
         assert!(said.contains("has 1048577 bytes; the limit for a review is 1048576"), "{said}");
     }
 }
@@ -303,54 +301,58 @@ fn filters_ignore_case_only_on_request() {
         &[("configTags", "eu")],
         &[("configDetail", "POOL")],
     ] {
-        let found = |ignore_case| {
+        let search = |ignore_case| {
             let values = [filter, &[("search", "blur"), ("ignoreCase", ignore_case)]].concat();
             names(
                 &request_data(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
             )
         };
-        assert_eq!(found("true"), ["public/OrderQuery.yaml"], "{filter:?}");
-        assert_eq!(found("false"), [""; 0], "{filter:?}");
+        assert_eq!(search("true"), ["public/OrderQuery.yaml"], "{filter:?}");
+        assert_eq!(search("false"), [""; 0], "{filter:?}");
     }
 }
 
 #[test]
 fn gray_releases_of_deleted_configs_are_listed() {
     const CONFIG: &str = "/nacos/v3/console/cs/config";
-    let (town, reader) = two_namespaces();
+    let (auth, reader) = two_namespaces();
     for name in ["here&dataId=same", "here&dataId=pay.yaml", "there&dataId=same"] {
-        town.admin_ok("POST", CONFIG, &format!("namespaceId={name}&groupName=G&content=x&tag=t"));
+        auth.admin_ok("POST", CONFIG, &format!("namespaceId={name}&groupName=G&content=x&tag=t"));
     }
     for name in ["here&dataId=same", "there&dataId=same"] {
-        town.admin_ok("DELETE", &format!("{CONFIG}?namespaceId={name}&groupName=G"), "");
+        auth.admin_ok("DELETE", &format!("{CONFIG}?namespaceId={name}&groupName=G"), "");
     }
     let list = format!("{CONFIG}/list");
-    let found = |more: &[(&str, &str)]| {
+    let orphans = |more: &[(&str, &str)]| {
         let values = [&[("namespaceId", "here"), ("orphanedGrays", "true")], more].concat();
-        request_data(&town.server, "GET", &list, &values, &reader)["pageItems"].take()
+        request_data(&auth.server, "GET", &list, &values, &reader)["pageItems"].take()
     };
     let expected = json!([{ "groupName": "G", "dataId": "same", "grayNames": ["tag_t"] }]);
-    assert_eq!(found(&[]), expected);
-    assert_eq!(found(&[("groupName", "G"), ("dataId", "same")]), expected);
-    assert_eq!(found(&[("groupName", "G"), ("dataId", "pay.yaml")]), json!([]));
+    assert_eq!(orphans(&[]), expected);
+    assert_eq!(orphans(&[("groupName", "G"), ("dataId", "same")]), expected);
+    assert_eq!(orphans(&[("groupName", "G"), ("dataId", "pay.yaml")]), json!([]));
     let other = format!("{list}?namespaceId=there&orphanedGrays=true");
-    assert_eq!(town.send("GET", &other, "", &reader).status, 403);
+    assert_eq!(auth.send("GET", &other, "", &reader).status, 403);
 }
 
 #[test]
 fn ignoring_case_does_not_widen_a_permission() {
-    let town = AuthServer::start();
+    let auth = AuthServer::start();
     for (group, data_id) in [("dev", "own"), ("DEV", "foreign")] {
         let config = format!("groupName={group}&dataId={data_id}&content=x");
-        town.admin_ok("POST", "/nacos/v3/console/cs/config", &config);
+        auth.admin_ok("POST", "/nacos/v3/console/cs/config", &config);
     }
-    let reader = town.user("reader", "public:dev:*", "r");
+    let reader = auth.user("reader", "public:dev:*", "r");
     for route in ["list", "export2"] {
         let target = format!("/nacos/v3/console/cs/config/{route}?groupName=dev&ignoreCase=true");
-        let found = |token| {
-            let body = town.send("GET", &target, "", token).body;
+        let visible = |token| {
+            let body = auth.send("GET", &target, "", token).body;
             ["own", "foreign"].map(|name| String::from_utf8_lossy(&body).contains(name))
         };
-        assert_eq!((found(&reader), found(&town.admin)), ([true, false], [true, true]), "{route}");
+        assert_eq!(
+            (visible(&reader), visible(&auth.admin)),
+            ([true, false], [true, true]),
+            "{route}"
+        );
     }
 }

@@ -37,9 +37,9 @@ fn health_row_reports_the_liveness_source() {
     let path = "changes?serviceName=connected";
     let since = console_data(&server, path)["since"].as_u64().expect("a revision");
     let changed = std::thread::scope(|scope| {
-        let held = scope.spawn(|| console_data(&server, &format!("{path}&since={since}")));
+        let poll = scope.spawn(|| console_data(&server, &format!("{path}&since={since}")));
         provider.register(&service("connected"), &instance("10.0.0.9", 80, &[])).expect("change");
-        held.join().expect("an answer")
+        poll.join().expect("an answer")
     });
     assert!(changed["since"].as_u64() > Some(since), "{changed}");
 
@@ -61,17 +61,17 @@ fn health_row_reports_the_liveness_source() {
 fn failed_check_reports_its_reason() {
     let mut port = Port::open();
     let server = Server::start();
-    let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
+    let params = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     send_ok(
         &server,
         "PUT",
-        &format!("/nacos/v1/ns/operator/switches?entry=tcpHealthParams&value={pace}"),
+        &format!("/nacos/v1/ns/operator/switches?entry=tcpHealthParams&value={params}"),
     );
     let at = format!("ip=127.0.0.1&port={}&ephemeral=false", port.number());
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName=checked&{at}"));
     until("it is checked", || !health_row(&server, "checked")["lastSign"].is_null());
-    let fine = health_row(&server, "checked");
-    assert_eq!((&fine["livesBy"], &fine["reason"]), (&json!("check"), &Value::Null));
+    let healthy = health_row(&server, "checked");
+    assert_eq!((&healthy["livesBy"], &healthy["reason"]), (&json!("check"), &Value::Null));
     port.set_open(false);
     until("it is unhealthy", || health_row(&server, "checked")["healthy"] == false);
     let refused = health_row(&server, "checked");
@@ -88,12 +88,12 @@ fn bulk_update_changes_only_the_selected_instances() {
         provider.register(&service("many"), &instance).expect("register");
         provider
     });
-    let places = r#"[{"ip":"10.0.0.1","port":80},{"ip":"10.0.0.2","port":80}]"#;
-    let places = places.replace('"', "%22").replace('{', "%7B").replace('}', "%7D");
-    let path = format!("/v3/console/nacre/instances?serviceName=many&instances={places}");
+    let addresses = r#"[{"ip":"10.0.0.1","port":80},{"ip":"10.0.0.2","port":80}]"#;
+    let addresses = addresses.replace('"', "%22").replace('{', "%7B").replace('}', "%7D");
+    let path = format!("/v3/console/nacre/instances?serviceName=many&instances={addresses}");
     send_ok(&server, "PUT", &format!("{path}&enabled=false&weight=0.5"));
     let list = "/v3/console/ns/instance/list?serviceName=many&pageNo=1&pageSize=9";
-    let now = |ip: &str| {
+    let current = |ip: &str| {
         let all = send_ok(&server, "GET", list).json();
         let mut all = all["data"]["pageItems"].as_array().expect("instances").iter();
         let host = all.find(|host| host["ip"] == ip).expect("the instance");
@@ -104,21 +104,21 @@ fn bulk_update_changes_only_the_selected_instances() {
         ("10.0.0.2", json!([false, 0.5, "a"])),
         ("10.0.0.3", json!([true, 1.0, "a"])),
     ] {
-        assert_eq!(now(ip), expected, "{ip}");
+        assert_eq!(current(ip), expected, "{ip}");
     }
     for wrong in ["enabled=maybe", "weight=-1", "weight=20000"] {
         assert_eq!(send(&server, "PUT", &format!("{path}&{wrong}")).status, 400, "{wrong}");
     }
 
-    // One client's instances, wherever they are.
-    let signs = console_data(&server, "health?serviceName=many");
-    let mut signs = signs["rows"].as_array().expect("rows").iter();
-    let third = signs.find(|sign| sign["ip"] == "10.0.0.3").expect("its row");
+    // Disables all instances of one client, in any service.
+    let rows = console_data(&server, "health?serviceName=many");
+    let mut rows = rows["rows"].as_array().expect("rows").iter();
+    let third = rows.find(|row| row["ip"] == "10.0.0.3").expect("its row");
     let id = third["clientId"].as_str().expect("its client");
     let path = format!("/v3/console/nacre/clients/one?clientId={id}");
     let changed = send_ok(&server, "PUT", &format!("{path}&enabled=false")).json();
     assert_eq!(changed["data"]["changed"][0]["serviceName"], "many");
-    assert_eq!(now("10.0.0.3"), json!([false, 1.0, "a"]));
+    assert_eq!(current("10.0.0.3"), json!([false, 1.0, "a"]));
     drop(providers);
 }
 
@@ -131,10 +131,10 @@ fn encoded(query: &str) -> String {
 fn instances_are_filtered_and_keep_their_order_when_disabled() {
     let server = Server::start();
     let provider = client(&server);
-    // More than are listed on the core.
+    // More instances than are listed inline on the core.
     let zone = |port| [("Zone", if port % 100 == 0 { "East" } else { "west" })];
     let all: Vec<_> = (1..=300).rev().map(|port| instance("10.0.0.1", port, &zone(port))).collect();
-    provider.batch(&service("large"), &all).expect("register");
+    provider.batch_register(&service("large"), &all).expect("register");
     let first = encoded(r#"instances=[{"ip":"10.0.0.1","port":1}]"#);
     let change = format!("/v3/console/nacre/instances?serviceName=large&{first}");
     send_ok(&server, "PUT", &format!("{change}&enabled=false"));
@@ -177,7 +177,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
 }
 
 #[test]
-fn a_fully_disabled_service_needs_attention_and_is_found_in_any_case() {
+fn fully_disabled_service_is_flagged_and_found_ignoring_case() {
     let server = Server::start();
     let provider = client(&server);
     provider.register(&service("OrderQuery"), &instance("10.0.0.1", 80, &[])).expect("register");
@@ -234,20 +234,23 @@ fn users_can_query_their_own_permissions() {
     let namespace = "/v3/console/core/namespace?customNamespaceId=prod&namespaceName=prod";
     assert_eq!(auth.send("POST", namespace, "", &auth.admin).status, 200);
     let reader = auth.user("reader", "prod:*:*", "r");
-    let of_group = auth.user("part", "prod:G:*", "rw");
+    let group_user = auth.user("part", "prod:G:*", "rw");
     let me = |token: &str, more: &str| {
-        let answer = auth.send("GET", &format!("/v3/console/nacre/me{more}"), "", token);
-        (answer.status, answer.json()["data"].take())
+        let response = auth.send("GET", &format!("/v3/console/nacre/me{more}"), "", token);
+        (response.status, response.json()["data"].take())
     };
     let read = json!({
         "namespace": "prod", "name": "prod", "services": "r", "configs": "r", "ai": "r", "some": [],
     });
-    let (_, shown) = me(&reader, "");
-    assert_eq!((&shown["username"], &shown["administrator"]), (&json!("reader"), &json!(false)));
-    assert_eq!(shown["namespaces"], json!([read]));
-    assert_eq!(me(&auth.admin, "?username=reader").1, shown, "seen as somebody else");
+    let (_, profile) = me(&reader, "");
+    assert_eq!(
+        (&profile["username"], &profile["administrator"]),
+        (&json!("reader"), &json!(false))
+    );
+    assert_eq!(profile["namespaces"], json!([read]));
+    assert_eq!(me(&auth.admin, "?username=reader").1, profile, "seen as somebody else");
     assert_eq!(me(&reader, "?username=part").0, 403);
-    let (_, part) = me(&of_group, "");
+    let (_, part) = me(&group_user, "");
     assert_eq!(part["namespaces"][0]["some"], json!([{"resource": "prod:G:*", "action": "rw"}]));
     assert_eq!(me(&auth.admin, "").1["namespaces"].as_array().map(Vec::len), Some(2));
     assert_eq!(me("", "").0, 403);
@@ -260,22 +263,22 @@ fn users_can_query_their_own_permissions() {
 
 #[test]
 fn only_writers_see_the_password_of_a_health_check() {
-    let town = AuthServer::start();
-    let (reader, writer) = (town.user("r", "public:*:*", "r"), town.user("w", "public:*:*", "rw"));
+    let auth = AuthServer::start();
+    let (reader, writer) = (auth.user("r", "public:*:*", "r"), auth.user("w", "public:*:*", "rw"));
     // The service detail lists only clusters that have an instance.
     let provider = "/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=1";
-    assert_eq!(town.send("POST", provider, "", &writer).text(), "ok");
+    assert_eq!(auth.send("POST", provider, "", &writer).text(), "ok");
     let set = |password: &str| {
         let checker = format!(r#"{{"type":"MYSQL","user":"u",{password}"cmd":"select+1"}}"#);
         let cluster = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
         let form = format!("{cluster}&healthChecker={checker}");
-        town.admin_ok("PUT", "/nacos/v3/console/ns/service/cluster", &form);
+        auth.admin_ok("PUT", "/nacos/v3/console/ns/service/cluster", &form);
     };
     let read = |path: &str, token: &str| {
         let target = format!("/nacos/{path}serviceName=db&pageNo=1&pageSize=9&withInstances=true");
-        let answer = town.send("GET", &target, "", token);
-        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
-        answer.text().to_owned()
+        let response = auth.send("GET", &target, "", token);
+        assert_eq!(response.status, 200, "{path}: {}", response.text());
+        response.text().to_owned()
     };
     set(r#""pwd":"hunter2","#);
     for path in [

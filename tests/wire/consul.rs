@@ -26,7 +26,7 @@ fn set_switch(server: &Server, entry: &str, value: &str) {
     send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?entry={entry}&value={value}"));
 }
 
-/// Instances are then healthy from the start, and stay so.
+/// Disables health checks, so instances start and stay healthy.
 fn disable_checks(server: &Server) {
     set_switch(server, "check", "false");
 }
@@ -88,11 +88,11 @@ pub fn index(response: &Response) -> &str {
     response.header("x-consul-index").unwrap_or_else(|| panic!("no index: {response:?}"))
 }
 
-/// Sends a blocking query for the change after `known`.
-pub fn watch(server: &Server, target: &str, known: &Response, token: &str) -> RawConnection {
+/// Sends a blocking query for the change after `previous`.
+pub fn watch(server: &Server, target: &str, previous: &Response, token: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");
-    http.begin("GET", &format!("{target}&index={}", index(known)), &headers, b"");
+    http.begin("GET", &format!("{target}&index={}", index(previous)), &headers, b"");
     // Gives a query that does not block the time to respond with the old state.
     std::thread::sleep(QUIET);
     http
@@ -117,14 +117,14 @@ fn health_follows_the_check_url_and_wakes_blocking_queries() {
     probe_often(&server);
     register(&server, &registration("orders", application.number(), sidecar.port()));
     let target = state(&["orders", "unknown"]);
-    let mut known = send_ok(&server, "GET", &target);
-    assert_eq!(known.json()[0]["Status"], "critical");
+    let mut latest = send_ok(&server, "GET", &target);
+    assert_eq!(latest.json()[0]["Status"], "critical");
     assert_eq!(ports(&server, "orders?passing=1"), [0; 0]);
     for (status, expected, passing) in [(204, "passing", 1), (500, "critical", 0)] {
-        let mut watcher = watch(&server, &target, &known, "");
+        let mut watcher = watch(&server, &target, &latest, "");
         sidecar.set_status(status);
-        known = watcher.response().expect("a response");
-        assert_eq!(known.json()[0]["Status"], expected);
+        latest = watcher.response().expect("a response");
+        assert_eq!(latest.json()[0]["Status"], expected);
         assert_eq!(ports(&server, "orders?cached=&passing=1").len(), passing);
     }
     let entry = &send_ok(&server, "GET", "/v1/health/service/orders").json()[0]["Service"];
@@ -144,10 +144,10 @@ fn a_query_blocks_until_its_own_result_changes() {
     disable_checks(&server);
     let target = state(&["orders"]);
     let empty = send_ok(&server, "GET", &target);
-    let began = Instant::now();
+    let started_at = Instant::now();
     let unchanged =
         send_ok(&server, "GET", &format!("{target}&index={}&wait=400ms", index(&empty)));
-    assert_lasted(began.elapsed(), Duration::from_millis(400));
+    assert_lasted(started_at.elapsed(), Duration::from_millis(400));
     assert_eq!((unchanged.text(), index(&unchanged)), ("[]", index(&empty)));
 
     let mut watcher = watch(&server, &target, &empty, "");
@@ -272,10 +272,10 @@ fn bad_input_is_rejected_and_stores_nothing() {
 #[test]
 fn permissions_ownership_and_audit_apply() {
     let log = ["-D", "nacre.log=warn,nacre::audit=info"];
-    let town = AuthServer::start_with(&[ENABLED, log].concat());
-    let (server, sidecar) = (&town.server, Port::closed());
-    town.user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
-    town.user("reader", "public:*:*", "r");
+    let auth = AuthServer::start_with(&[ENABLED, log].concat());
+    let (server, sidecar) = (&auth.server, Port::closed());
+    auth.user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
+    auth.user("reader", "public:*:*", "r");
     let (writer, reader) = ("orders:orders-pw", "reader:reader-pw");
     let body = |app| registration(app, 1, sidecar.number()).to_string();
     let id = format!("orders-{}", sidecar.number());
@@ -290,23 +290,23 @@ fn permissions_ownership_and_audit_apply() {
     expect(&send(server, "PUT", REGISTER, writer, &body("billing")), 403, "");
     expect(&send(server, "PUT", &format!("{REGISTER}?dc=dev"), writer, &body("orders")), 403, "");
     expect(&send(server, "PUT", REGISTER, writer, &body("orders")), 200, "");
-    expect(&send(server, "PUT", REGISTER, &town.admin, &body("billing")), 200, "");
+    expect(&send(server, "PUT", REGISTER, &auth.admin, &body("billing")), 200, "");
 
     expect(&send(server, "GET", "/v1/health/service/billing", writer, ""), 403, "");
     let rows = |token| send(server, "GET", &both, token, "").json().as_array().unwrap().len();
     assert_eq!((rows(writer), rows(reader)), (1, 2));
 
     let mut watcher = watch(server, &both, &send(server, "GET", &both, reader, ""), reader);
-    town.admin_ok("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
+    auth.admin_ok("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
     expect(&watcher.response().expect("a response"), 403, "");
 
-    expect(&deregister(server, &id, &town.admin), 404, "unknown service ID");
+    expect(&deregister(server, &id, &auth.admin), 404, "unknown service ID");
     let permission = "role=of-orders&resource=public:DEFAULT_GROUP:naming/orders&action=rw";
-    town.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
+    auth.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
     expect(&deregister(server, &id, writer), 403, "");
-    town.admin_ok("POST", "/nacos/v3/auth/permission", permission);
+    auth.admin_ok("POST", "/nacos/v3/auth/permission", permission);
     expect(&deregister(server, &id, writer), 200, "");
-    assert_eq!(rows(&town.admin), 1);
+    assert_eq!(rows(&auth.admin), 1);
 
     let log = server.log();
     assert!(!log.contains("-pw"), "{log}");
@@ -398,16 +398,16 @@ fn registrations_checks_and_indexes_survive_a_restart() {
     probe_often(&server);
     register(&server, &registration("orders", 1, sidecar.port()));
     let target = state(&["orders"]);
-    let known = send_ok(&server, "GET", &target);
+    let latest = send_ok(&server, "GET", &target);
     server.kill();
     server.respawn();
     // Accepted even if the node is still replaying its log.
     until("the port opens", || TcpStream::connect(("127.0.0.1", server.http_port())).is_ok());
     register(&server, &registration("early", 2, sidecar.port()));
-    let mut watcher = watch(&server, &target, &known, "");
+    let mut watcher = watch(&server, &target, &latest, "");
     sidecar.set_status(204);
-    let known = watcher.response().expect("a response");
-    assert_eq!(known.json()[0]["Status"], "passing");
+    let latest = watcher.response().expect("a response");
+    assert_eq!(latest.json()[0]["Status"], "passing");
     expect(&deregister(&server, &format!("early-{}", sidecar.port()), ""), 200, "");
     assert_eq!(ports(&server, "early"), [0; 0]);
 }
@@ -425,8 +425,8 @@ fn every_node_of_a_cluster_serves_the_same_registrations() {
     disable_checks(&nodes[0]);
     let mut watcher = watch(&nodes[2], &target, &send_ok(&nodes[1], "GET", &target), "");
     register(&nodes[0], &passing(1));
-    let known = watcher.response().expect("a response");
-    assert_eq!(index(&known), index(&send_ok(&nodes[0], "GET", &target)));
+    let latest = watcher.response().expect("a response");
+    assert_eq!(index(&latest), index(&send_ok(&nodes[0], "GET", &target)));
 
     let addresses: Vec<_> = nodes.iter().map(|node| json!(node.address())).collect();
     until("a leader", || addresses.contains(&http::get_json(&nodes[2], "/v1/status/leader")));

@@ -31,7 +31,7 @@ fn ordinary_instances_are_listed_with_tags_and_metadata() {
     instances[0] = instance("127.0.0.1", 1, &[("tags", "blue, web"), ("zone", "a\"b")]);
     instances[0].weight = 3.0;
     (instances[1].healthy, instances[2].enabled, instances[3].weight) = (false, false, 0.0);
-    client.batch(&orders, &instances).expect("register");
+    client.batch_register(&orders, &instances).expect("register");
     let grouped = ServiceName { group: "shop".into(), ..orders };
     client.register(&grouped, &instance("127.0.0.1", 5, &[])).expect("register");
     let elsewhere = ServiceName { namespace: "dev".into(), ..ServiceName::public("billing") };
@@ -114,10 +114,10 @@ fn queries_of_a_namespace_block_until_their_result_changes() {
     let server = start(&[]);
     let (client, orders) = (client(&server), ServiceName::public("orders"));
     client.register(&orders, &instance("127.0.0.1", 1, &[])).expect("register");
-    let known = send_ok(&server, "GET", SERVICES);
-    let unchanged = format!("{SERVICES}&index={}&wait=1ms", index(&known));
-    assert_eq!(index(&send_ok(&server, "GET", &unchanged)), index(&known));
-    let mut services = watch(&server, SERVICES, &known, "");
+    let initial = send_ok(&server, "GET", SERVICES);
+    let unchanged = format!("{SERVICES}&index={}&wait=1ms", index(&initial));
+    assert_eq!(index(&send_ok(&server, "GET", &unchanged)), index(&initial));
+    let mut services = watch(&server, SERVICES, &initial, "");
     let mut checks = watch(&server, CHECKS, &send_ok(&server, "GET", CHECKS), "");
 
     add(&server, "serviceName=other&port=1&namespaceId=dev");
@@ -133,13 +133,13 @@ fn large_results_are_complete_and_the_same_for_all_watchers() {
     let server = start(&[]);
     let (client, large) = (client(&server), ServiceName::public("large"));
     let mut instances: Vec<_> = (1..=700).map(|port| instance("127.0.0.1", port, &[])).collect();
-    client.batch(&large, &instances).expect("register");
+    client.batch_register(&large, &instances).expect("register");
     let target = "/v1/health/service/large";
     let watched = format!("{target}?index={}", index(&send_ok(&server, "GET", target)));
     let mut watchers: Vec<_> = (0..40).map(|_| RawConnection::connect(&server)).collect();
     watchers.iter_mut().for_each(|it| it.begin("GET", &watched, "accept-encoding: gzip\r\n", b""));
     instances.push(instance("127.0.0.1", 701, &[("last", "true")]));
-    client.batch(&large, &instances).expect("register");
+    client.batch_register(&large, &instances).expect("register");
     let current = send_ok(&server, "GET", target);
     assert_eq!(current.json().as_array().expect("a list").len(), 701);
     for mut watcher in watchers {
@@ -153,23 +153,23 @@ fn large_results_are_complete_and_the_same_for_all_watchers() {
 
 #[test]
 fn each_user_sees_only_the_services_that_it_may_read() {
-    let town = AuthServer::start_with(&ENABLED);
-    let server = &town.server;
+    let auth = AuthServer::start_with(&ENABLED);
+    let server = &auth.server;
     for service in ["orders", "billing", "orders&groupName=shop"] {
         let target = format!("/nacos/v1/ns/instance?ip=127.0.0.1&port=1&serviceName={service}");
-        assert_eq!(town.send("POST", &target, "", &town.admin).status, 200);
+        assert_eq!(auth.send("POST", &target, "", &auth.admin).status, 200);
     }
-    let reader = town.user("reader", "public:DEFAULT_GROUP:naming/orders", "r");
+    let reader = auth.user("reader", "public:DEFAULT_GROUP:naming/orders", "r");
     let get = |target: &str, token: &str| send(server, "GET", target, token, "");
     for target in [SERVICES, CHECKS, "/v1/catalog/service/orders", "/v1/status/leader"] {
         expect(&get(target, ""), 403, "");
     }
-    assert_eq!(get(SERVICES, &town.admin).json().as_object().expect("an object").len(), 3);
+    assert_eq!(get(SERVICES, &auth.admin).json().as_object().expect("an object").len(), 3);
     assert_eq!(get(SERVICES, &reader).json(), json!({"orders": []}));
     assert_eq!(column(&get(CHECKS, &reader).json(), "/ServiceName"), json!(["orders"]));
     for service in ["billing", "shop@@orders"] {
         let target = format!("/v1/catalog/service/{service}");
-        expect(&get(&target, &town.admin), 200, service);
+        expect(&get(&target, &auth.admin), 200, service);
         expect(&get(&target, &reader), 403, "");
     }
     expect(&http::send(server, "GET", &format!("{SERVICES}&token={reader}")), 200, "orders");
@@ -178,15 +178,15 @@ fn each_user_sees_only_the_services_that_it_may_read() {
 
     let mut watcher = watch(server, SERVICES, &get(SERVICES, &reader), &reader);
     let permission = "role=of-reader&resource=public:DEFAULT_GROUP:naming/orders&action=r";
-    town.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
+    auth.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
     assert_eq!(watcher.response().expect("a response").text(), "{}");
 }
 
 #[test]
 fn a_burst_with_one_password_is_served() {
-    let town = AuthServer::start_with(&[ENABLED, ["--cores", "0"]].concat());
-    town.admin_ok("POST", "/nacos/v3/auth/user", "username=dapr&password=dapr-pw");
-    let mut sidecars: Vec<_> = (0..150).map(|_| RawConnection::connect(&town.server)).collect();
+    let auth = AuthServer::start_with(&[ENABLED, ["--cores", "0"]].concat());
+    auth.admin_ok("POST", "/nacos/v3/auth/user", "username=dapr&password=dapr-pw");
+    let mut sidecars: Vec<_> = (0..150).map(|_| RawConnection::connect(&auth.server)).collect();
     for sidecar in &mut sidecars {
         sidecar.begin("GET", "/v1/agent/self", "x-consul-token: dapr:dapr-pw\r\n", b"");
     }

@@ -46,11 +46,11 @@ fn plugin_sees_only_readable_services() {
         auth.admin_ok("POST", "/nacos/v3/client/ns/instance", &instance);
     }
     let token = auth.user("of-a", "public:*:naming/a", "r");
-    let ask = |call: &str, token: &str| auth.send("GET", &format!("{API}/{call}"), "", token);
+    let get = |call: &str, token: &str| auth.send("GET", &format!("{API}/{call}"), "", token);
     for call in ["allDomNames", "srvIPXT?dom=a"] {
-        assert_eq!(ask(call, "").status, 403, "{call}");
-        assert_eq!(ask(call, &token).status, 200, "{call}");
+        assert_eq!(get(call, "").status, 403, "{call}");
+        assert_eq!(get(call, &token).status, 200, "{call}");
     }
-    assert_eq!(ask("allDomNames", &token).json()["doms"], json!({"public": ["a"]}));
-    assert_eq!(ask("srvIPXT?dom=b", &token).status, 403);
+    assert_eq!(get("allDomNames", &token).json()["doms"], json!({"public": ["a"]}));
+    assert_eq!(get("srvIPXT?dom=b", &token).status, 403);
 }

@@ -7,11 +7,10 @@ use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::process::Command;
 
-/// The expected response to an example.
 #[derive(Debug)]
 enum Expected {
     Text(&'static str),
-    /// JSON with at least these members.
+    /// JSON with at least these fields.
     Json(Value),
     /// A status, and a part of the text.
     Rejection(u16, &'static str),
@@ -25,14 +24,13 @@ type Example = (&'static str, Expected);
 /// Status and body.
 type Reply = (u16, String);
 
-/// Runs an example against this server, with `more` arguments.
-fn run(server: &Server, example: &str, more: &str) -> Reply {
+fn run(server: &Server, example: &str, extra_args: &str) -> Reply {
     let example = example.replace("127.0.0.1:8848", &server.address());
-    let command = format!("{example} -sS --max-time 60 -w '\\n%{{http_code}}' {more}");
-    let done = Command::new("sh").args(["-c", &command]).output().expect("run a shell");
-    let stdout = String::from_utf8_lossy(&done.stdout).into_owned();
-    let stderr = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success(), "{example}: {stderr}{stdout}");
+    let command = format!("{example} -sS --max-time 60 -w '\\n%{{http_code}}' {extra_args}");
+    let output = Command::new("sh").args(["-c", &command]).output().expect("run a shell");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{example}: {stderr}{stdout}");
     let (body, status) = stdout.rsplit_once('\n').expect("a status");
     (status.parse().expect("a number"), body.to_owned())
 }
@@ -61,11 +59,11 @@ fn includes(actual: &Value, expected: &Value) -> bool {
 fn assert_reply(example: &str, (status, body): &Reply, expected: &Expected) {
     let is_ok = match expected {
         Text(text) => *status == 200 && body == text,
-        Json(wanted) => {
+        Json(pattern) => {
             let actual = serde_json::from_str(body).unwrap_or_default();
-            *status == 200 && includes(&actual, wanted)
+            *status == 200 && includes(&actual, pattern)
         }
-        Rejection(wanted, part) => status == wanted && body.contains(part),
+        Rejection(pattern, part) => status == pattern && body.contains(part),
     };
     assert!(is_ok, "{example}\n{status} {body}\ninstead of {expected:?}");
 }
@@ -123,7 +121,7 @@ fn v1_config() -> Vec<Example> {
     ]
 }
 
-/// The same page: instances and their heartbeats.
+/// Examples of the v1 open API: instances and heartbeats.
 fn v1_instances() -> Vec<Example> {
     vec![
         (
@@ -189,7 +187,7 @@ fn v1_instances() -> Vec<Example> {
     ]
 }
 
-/// The same page: services, switches, namespaces.
+/// Examples of the v1 open API: services, switches, namespaces.
 fn v1_services() -> Vec<Example> {
     vec![
         (
@@ -255,12 +253,12 @@ fn v1_services() -> Vec<Example> {
 
 /// <https://nacos.io/docs/v2/guide/user/open-api>.
 fn v2() -> Vec<Example> {
-    let yes = || Json(json!({"code": 0, "message": "success", "data": true}));
+    let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
         (
             "curl -d 'dataId=nacos.v2' -d 'group=DEFAULT_GROUP' -d 'namespaceId=public' \
              -d 'content=contentTest' -X POST 'http://127.0.0.1:8848/nacos/v2/cs/config'",
-            yes(),
+            success(),
         ),
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v2/cs/config?dataId=nacos.v2&\
@@ -275,7 +273,7 @@ fn v2() -> Vec<Example> {
         (
             "curl -X DELETE 'http://127.0.0.1:8848/nacos/v2/cs/config?dataId=nacos.v2&\
              group=DEFAULT_GROUP'",
-            yes(),
+            success(),
         ),
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v2/cs/config?dataId=nacos.v2&\
@@ -285,20 +283,20 @@ fn v2() -> Vec<Example> {
     ]
 }
 
-/// The same page's naming and namespaces.
+/// Examples of the v2 open API: naming and namespaces.
 fn v2_naming() -> Vec<Example> {
-    let done = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
-    let yes = || Json(json!({"code": 0, "message": "success", "data": true}));
+    let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
+    let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
         (
             "curl -d 'serviceName=test_service' -d 'ip=127.0.0.1' -d 'port=8090' -d 'weight=0.9' \
              -d 'ephemeral=true' -X POST 'http://127.0.0.1:8848/nacos/v2/ns/instance'",
-            done(),
+            ok(),
         ),
         (
             "curl -d 'serviceName=test_service' -d 'ip=127.0.0.1' -d 'port=8090' -d 'weight=0.7' \
              -d 'ephemeral=true' -X PUT 'http://127.0.0.1:8848/nacos/v2/ns/instance'",
-            done(),
+            ok(),
         ),
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v2/ns/instance?serviceName=test_service&\
@@ -314,24 +312,21 @@ fn v2_naming() -> Vec<Example> {
         (
             "curl -d 'serviceName=test_service' -d 'ip=127.0.0.1' -d 'port=8090' \
              -d 'ephemeral=true' -X DELETE 'http://127.0.0.1:8848/nacos/v2/ns/instance'",
-            done(),
+            ok(),
         ),
         (
             "curl -d 'serviceName=v2_service' -X POST 'http://127.0.0.1:8848/nacos/v2/ns/service'",
-            done(),
+            ok(),
         ),
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v2/ns/service?serviceName=v2_service'",
             Json(json!({"code": 0, "data": {"serviceName": "v2_service", "ephemeral": false}})),
         ),
-        (
-            "curl -X DELETE 'http://127.0.0.1:8848/nacos/v2/ns/service?serviceName=v2_service'",
-            done(),
-        ),
+        ("curl -X DELETE 'http://127.0.0.1:8848/nacos/v2/ns/service?serviceName=v2_service'", ok()),
         (
             "curl -d 'namespaceId=test_namespace' -d 'namespaceName=test' \
              -X POST 'http://127.0.0.1:8848/nacos/v2/console/namespace'",
-            yes(),
+            success(),
         ),
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v2/console/namespace?\
@@ -341,19 +336,19 @@ fn v2_naming() -> Vec<Example> {
         (
             "curl -d 'namespaceId=test_namespace' \
              -X DELETE 'http://127.0.0.1:8848/nacos/v2/console/namespace'",
-            yes(),
+            success(),
         ),
     ]
 }
 
 /// <https://nacos.io/docs/v3.0/quickstart/quick-start>, and examples of the administrators' API.
 fn v3() -> Vec<Example> {
-    let done = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
+    let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     vec![
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v3/client/ns/instance?\
              serviceName=quickstart.test.service&ip=127.0.0.1&port=8080'",
-            done(),
+            ok(),
         ),
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v3/client/ns/instance/list?\
@@ -363,7 +358,7 @@ fn v3() -> Vec<Example> {
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v3/client/ns/instance?heartBeat=true&\
              serviceName=quickstart.test.service&ip=127.0.0.1&port=8080'",
-            done(),
+            ok(),
         ),
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v3/admin/cs/config?\
@@ -399,7 +394,7 @@ fn v3() -> Vec<Example> {
         (
             "curl -X DELETE 'http://127.0.0.1:8848/nacos/v3/client/ns/instance?\
              serviceName=quickstart.test.service&ip=127.0.0.1&port=8080'",
-            done(),
+            ok(),
         ),
     ]
 }
@@ -453,30 +448,29 @@ fn documented_examples_work_with_authentication() {
             "curl -X POST 'http://127.0.0.1:8848/nacos/{login}' -d 'username=nacos&password=nacos'"
         );
         assert_reply(&wrong, &run(server, &wrong, ""), &Rejection(403, "User not found"));
-        let right = format!(
+        let valid = format!(
             "curl -X POST '127.0.0.1:8848/nacos/{login}' -d 'username=nacos' \
              -d 'password=first-secret'"
         );
-        let answer = run(server, &right, "");
-        let wanted = json!({"tokenTtl": 18000, "globalAdmin": true, "username": "nacos"});
-        assert_reply(&right, &answer, &Json(wanted));
-        let said: Value = serde_json::from_str(&answer.1).expect("JSON");
+        let reply = run(server, &valid, "");
+        let fields = json!({"tokenTtl": 18000, "globalAdmin": true, "username": "nacos"});
+        assert_reply(&valid, &reply, &Json(fields));
+        let said: Value = serde_json::from_str(&reply.1).expect("JSON");
         token = said["accessToken"].as_str().expect("a token").to_owned();
     }
-    let ways =
+    let headers =
         [format!("-H 'accessToken: {token}'"), format!("-H 'Authorization: Bearer {token}'")];
     for (at, (example, expected)) in all().into_iter().enumerate() {
         let (status, body) = run(server, example, "");
         assert!(status == 403 && body.contains("User not found"), "{example}\n{status} {body}");
-        let way = match example.contains('?') {
+        let command = match example.contains('?') {
             true => example.replacen('?', &format!("?accessToken={token}&"), 1),
-            false => format!("{example} {}", ways[at % 2]),
+            false => format!("{example} {}", headers[at % 2]),
         };
-        assert_reply(&way, &run(server, &way, ""), &expected);
+        assert_reply(&command, &run(server, &command, ""), &expected);
     }
 }
 
-/// What `curl` sends by default or with common options.
 #[test]
 fn common_curl_options_are_supported() {
     if !has_curl() {
@@ -487,23 +481,23 @@ fn common_curl_options_are_supported() {
     let content = home.path().join("content");
     std::fs::write(&content, vec![b'x'; 1_500_000]).expect("write a long content");
     let content = content.display();
-    let at = "'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=curl.long&group=curl'";
+    let url = "'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=curl.long&group=curl'";
     // For more than a megabyte `curl` waits for `100 Continue`.
-    let publish = format!("curl -X POST {at} --data-urlencode content@{content}");
+    let publish = format!("curl -X POST {url} --data-urlencode content@{content}");
     assert_reply(&publish, &run(&server, &publish, ""), &Text("true"));
     let copy = home.path().join("copy");
-    let fetch = format!("curl --compressed -o {} {at}", copy.display());
+    let fetch = format!("curl --compressed -o {} {url}", copy.display());
     assert_eq!(run(&server, &fetch, "").0, 200);
     assert_eq!(std::fs::read(&copy).expect("a copy").len(), 1_500_000);
-    let parts = format!("curl -X POST {at} -F content=short -F 'type=text'");
+    let parts = format!("curl -X POST {url} -F content=short -F 'type=text'");
     assert_reply(&parts, &run(&server, &parts, ""), &Text("true"));
     // It offers an upgrade to HTTP/2 and continues with HTTP/1.1.
-    let upgrade = format!("curl --http2 {at}");
+    let upgrade = format!("curl --http2 {url}");
     assert_reply(&upgrade, &run(&server, &upgrade, ""), &Text("short"));
-    let chunked = format!("curl -X POST {at} -H 'Transfer-Encoding: chunked' -d content=chunked");
+    let chunked = format!("curl -X POST {url} -H 'Transfer-Encoding: chunked' -d content=chunked");
     assert_reply(&chunked, &run(&server, &chunked, ""), &Text("true"));
-    let old = format!("curl --http1.0 {at}");
+    let old = format!("curl --http1.0 {url}");
     assert_reply(&old, &run(&server, &old, ""), &Text("chunked"));
-    let (status, head) = run(&server, &format!("curl -I {at}"), "");
+    let (status, head) = run(&server, &format!("curl -I {url}"), "");
     assert!(status == 200 && head.to_lowercase().contains("content-length: 7"), "{head}");
 }

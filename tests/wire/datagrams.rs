@@ -47,11 +47,11 @@ fn ack(socket: &UdpSocket, number: u64) {
     socket.send(text.as_bytes()).expect("send an ack");
 }
 
-fn register(server: &Server, service: &str, last: usize) {
+fn register(server: &Server, service: &str, last_octet: usize) {
     send_ok(
         server,
         "POST",
-        &format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.{last}&port=80"),
+        &format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.{last_octet}&port=80"),
     );
 }
 

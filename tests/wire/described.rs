@@ -66,9 +66,16 @@ fn requires_more(operation: &Value) -> bool {
         || multipart["schema"]["required"][0].is_string()
 }
 
-fn request(http: &mut RawConnection, method: &str, path: &str, given: &[&Parameter]) -> Response {
-    let query: Vec<String> =
-        given.iter().map(|parameter| format!("{}={}", parameter.name, parameter.value)).collect();
+fn request(
+    http: &mut RawConnection,
+    method: &str,
+    path: &str,
+    parameters: &[&Parameter],
+) -> Response {
+    let query: Vec<String> = parameters
+        .iter()
+        .map(|parameter| format!("{}={}", parameter.name, parameter.value))
+        .collect();
     http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
@@ -89,7 +96,7 @@ fn required_parameters_match_the_document() {
     assert_eq!(document["openapi"], "3.1.0");
     assert_eq!(document["servers"][0]["url"], "/nacos");
     let mut http = RawConnection::connect(&server);
-    let (mut checked, mut wrong) = (0, Vec::new());
+    let (mut checked, mut mismatches) = (0, Vec::new());
     for (path, operations) in document["paths"].as_object().expect("paths") {
         for (method, operation) in operations.as_object().expect("operations") {
             let is_served = operation["responses"]["200"].is_object();
@@ -99,9 +106,10 @@ fn required_parameters_match_the_document() {
             }
             let all = parameters_of(operation);
             let method = method.to_ascii_uppercase();
-            let required: Vec<&Parameter> = all.iter().filter(|taken| taken.required).collect();
+            let required: Vec<&Parameter> =
+                all.iter().filter(|parameter| parameter.required).collect();
             let minimal = request(&mut http, &method, path, &required);
-            let shown = format!("{method} {path}: {} {}", minimal.status, minimal.text_lossy());
+            let summary = format!("{method} {path}: {} {}", minimal.status, minimal.text_lossy());
             // A few routes need one of several parameters, which a list of parameters cannot
             // express.
             let takes_one = path.ends_with("/capacity")
@@ -110,25 +118,28 @@ fn required_parameters_match_the_document() {
                 || path.ends_with("/ai/mcp") && matches!(&*method, "GET" | "DELETE")
                 || path.ends_with("/draft") && method == "POST";
             if !takes_one && !requires_more(operation) && is_missing(&minimal) {
-                wrong.push(format!("more is required than is said: {shown}"));
+                mismatches.push(format!("more is required than is said: {summary}"));
             }
             for omitted in &required {
-                let given: Vec<&Parameter> =
-                    required.iter().copied().filter(|taken| taken.name != omitted.name).collect();
-                let response = request(&mut http, &method, path, &given);
-                let shown =
+                let sent: Vec<&Parameter> = required
+                    .iter()
+                    .copied()
+                    .filter(|parameter| parameter.name != omitted.name)
+                    .collect();
+                let response = request(&mut http, &method, path, &sent);
+                let summary =
                     format!("{method} {path}: {} {}", response.status, response.text_lossy());
                 // v1's namespace routes only respond with `false`, and this server requires no
                 // login.
                 let is_quiet = path == "/v1/console/namespaces" && response.text() == "false"
                     || path.ends_with("/login");
                 if !is_quiet && !(400..500).contains(&response.status) {
-                    wrong.push(format!("{} is not required: {shown}", omitted.name));
+                    mismatches.push(format!("{} is not required: {summary}", omitted.name));
                 }
                 checked += 1;
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     assert!(checked > 200, "{checked}");
 }

@@ -81,7 +81,7 @@ impl DnsResponse {
         records.map(|record| &record.3[..]).collect()
     }
 
-    /// The last bytes of the IPv4 addresses, in order.
+    /// The last octets of the IPv4 addresses, sorted.
     fn hosts(&self) -> Vec<u8> {
         let mut hosts: Vec<_> = self.record_data(0, A).iter().map(|data| data[3]).collect();
         hosts.sort_unstable();
@@ -156,11 +156,11 @@ impl Node {
     fn resolve_when_ready(&self, name: &str, kind: u16) -> DnsResponse {
         let deadline = Instant::now() + WAIT;
         loop {
-            let answer = self.resolve(name, kind);
-            if answer.code != SERVFAIL {
-                return answer;
+            let response = self.resolve(name, kind);
+            if response.code != SERVFAIL {
+                return response;
             }
-            assert!(Instant::now() < deadline, "{name}: {answer:?}");
+            assert!(Instant::now() < deadline, "{name}: {response:?}");
             std::thread::sleep(Duration::from_millis(100));
         }
     }
@@ -217,8 +217,8 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
         "/nacos/v1/ns/instance?serviceName=Order.Service&ip=10.0.0.1&port=80",
     );
     until("one less", || node.resolve("order-service.nacos", A).hosts() == [7]);
-    let answer = node.resolve("order-service.nacos", A);
-    assert!((1..=30).contains(&answer.records[0].2), "{answer:?}");
+    let response = node.resolve("order-service.nacos", A);
+    assert!((1..=30).contains(&response.records[0].2), "{response:?}");
     until_metric(&node.server, r#"nacre_dns_answers_total{code="noerror"}"#, 5.0);
 }
 
@@ -228,10 +228,10 @@ fn srv_targets_are_resolvable() {
     node.register("srv", "ip=10.0.0.9&weight=2.5");
     for name in ["srv.nacos", "_http._tcp.srv.nacos"] {
         until(name, || node.resolve(name, SRV).record_data(0, SRV).len() == 1);
-        let answer = node.resolve(name, SRV);
+        let response = node.resolve(name, SRV);
         let expected = b"\0\0\0\xfa\0\x50\x0210\x010\x010\x019\x05nacos\0";
-        assert_eq!(answer.record_data(0, SRV), [&expected[..]]);
-        assert_eq!(answer.record_data(2, A), [[10, 0, 0, 9]], "the address comes along");
+        assert_eq!(response.record_data(0, SRV), [&expected[..]]);
+        assert_eq!(response.record_data(2, A), [[10, 0, 0, 9]], "the address comes along");
     }
     assert_eq!(node.resolve("10.0.0.9.nacos", A).hosts(), [9]);
     assert_eq!(node.resolve("_http._tcp.srv.nacos", A).hosts(), [0; 0]);
@@ -243,8 +243,8 @@ fn nxdomain_is_returned_only_when_certain() {
     let first = node.resolve("nobody.nacos", A);
     assert_eq!((first.code, first.record_data(1, SOA).len()), (SERVFAIL, 0), "it has just started");
     node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space_1");
-    let answer = node.resolve_when_ready("nobody.nacos", A);
-    assert_eq!((answer.code, answer.record_data(1, SOA).len()), (NXDOMAIN, 1));
+    let response = node.resolve_when_ready("nobody.nacos", A);
+    assert_eq!((response.code, response.record_data(1, SOA).len()), (NXDOMAIN, 1));
     // Parents of existing names exist, although they have no records.
     for (name, code) in [
         ("space_1.nacos", NO_ERROR),
@@ -288,8 +288,8 @@ fn an_alias_in_the_zone_is_followed_once() {
     ] {
         node.register(service, &format!("ip={host}"));
         until(service, || {
-            let answer = node.resolve(&format!("{service}.nacos"), A);
-            answer.record_data(0, CNAME).len() == 1 && answer.record_data(0, A) == addresses
+            let response = node.resolve(&format!("{service}.nacos"), A);
+            response.record_data(0, CNAME).len() == 1 && response.record_data(0, A) == addresses
         });
     }
 }
@@ -301,9 +301,9 @@ fn responses_copy_do_and_cd_and_errors_have_an_opt_record() {
         let mut query = query("nacos", SOA, Some(4_096));
         let do_at = query.len() - 4;
         (query[2], query[3], query[do_at]) = (opcode << 3, 0x10, 0x80);
-        let answer = node.send(&query);
-        let opt = answer.records.iter().find(|record| record.1 == OPT).expect("an OPT record");
-        assert_eq!((answer.code, answer.checking_disabled, opt.2), (code, true, 0x8000));
+        let response = node.send(&query);
+        let opt = response.records.iter().find(|record| record.1 == OPT).expect("an OPT record");
+        assert_eq!((response.code, response.checking_disabled, opt.2), (code, true, 0x8000));
     }
 }
 
@@ -340,9 +340,13 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
     for (edns, max_bytes) in
         [(None, 512), (Some(100), 512), (Some(900), 900), (Some(65_535), 1_232)]
     {
-        let answer = node.send(&crowd_query(edns));
-        assert!(answer.is_truncated && answer.bytes <= max_bytes, "{edns:?}: {}", answer.bytes);
-        assert!(answer.bytes > max_bytes - 40, "clients without TCP use what there is");
+        let response = node.send(&crowd_query(edns));
+        assert!(
+            response.is_truncated && response.bytes <= max_bytes,
+            "{edns:?}: {}",
+            response.bytes
+        );
+        assert!(response.bytes > max_bytes - 40, "clients without TCP use what there is");
     }
     // Every instance eventually appears in a truncated response.
     let mut seen = std::collections::BTreeSet::new();
@@ -350,13 +354,16 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
         seen.extend(node.send(&crowd_query(None)).hosts());
         seen.len() == 200
     });
-    let answers = node.send_over_tcp(&[
+    let responses = node.send_over_tcp(&[
         crowd_query(None),
         query("crowd.nacos", SRV, None),
         crowd_query(None),
     ]);
-    assert_eq!(answers.iter().map(|answer| answer.record_data(0, SRV).len()).max(), Some(200));
-    assert!(answers.iter().all(|answer| !answer.is_truncated && answer.id == [0xab, 0xcd]));
+    assert_eq!(
+        responses.iter().map(|response| response.record_data(0, SRV).len()).max(),
+        Some(200)
+    );
+    assert!(responses.iter().all(|response| !response.is_truncated && response.id == [0xab, 0xcd]));
     until_metric(&node.server, "nacre_dns_truncated_total", 4.0);
 }
 
@@ -369,15 +376,16 @@ fn connections_have_limits() {
     long.write_all(&framed(&[0; 5_000])).expect("send");
     assert!(read_framed(&mut long).is_err());
     // An idle connection is closed too.
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut idle = TcpStream::connect(node.dns).expect("connect");
     idle.set_read_timeout(Some(WAIT)).expect("set a timeout");
     idle.write_all(&[0]).expect("send");
     assert!(read_framed(&mut idle).is_err());
-    assert_lasted(began.elapsed(), Duration::from_secs(10));
-    let held: Vec<_> = (0..300).map(|_| TcpStream::connect(node.dns).expect("connect")).collect();
+    assert_lasted(started_at.elapsed(), Duration::from_secs(10));
+    let connections: Vec<_> =
+        (0..300).map(|_| TcpStream::connect(node.dns).expect("connect")).collect();
     until_metric(&node.server, r#"nacre_limit_reached_total{limit="dns_connections"}"#, 44.0);
-    drop(held);
+    drop(connections);
     until("there is room again", || {
         let mut stream = TcpStream::connect(node.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
@@ -388,11 +396,11 @@ fn connections_have_limits() {
 
 /// Builds a response to the query with one address.
 fn response_to(query: &[u8]) -> Vec<u8> {
-    let mut answer = query.to_vec();
-    (answer[2], answer[7]) = (0x81, 1);
-    let edns = answer.split_off(query.len() - 11);
-    answer.extend_from_slice(b"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\x09\x08\x07");
-    [answer, edns].concat()
+    let mut response = query.to_vec();
+    (response[2], response[7]) = (0x81, 1);
+    let edns = response.split_off(query.len() - 11);
+    response.extend_from_slice(b"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\x09\x08\x07");
+    [response, edns].concat()
 }
 
 /// Binds a port that is free for both UDP and TCP. The kernel picks a port for only one protocol.
@@ -431,10 +439,10 @@ fn other_names_are_forwarded_only_if_configured() {
         }
     });
     let node = Node::start(&["-D", &format!("nacre.dns.upstream={address}")]);
-    let answer = node.resolve("example.com", A);
-    assert_eq!((answer.id, answer.code, answer.hosts()), ([0xab, 0xcd], NO_ERROR, vec![7]));
-    let answer = &node.send_over_tcp(&[query("example.com", A, Some(1_232))])[0];
-    assert_eq!((answer.id, answer.hosts()), ([0xab, 0xcd], vec![7]));
+    let response = node.resolve("example.com", A);
+    assert_eq!((response.id, response.code, response.hosts()), ([0xab, 0xcd], NO_ERROR, vec![7]));
+    let response = &node.send_over_tcp(&[query("example.com", A, Some(1_232))])[0];
+    assert_eq!((response.id, response.hosts()), ([0xab, 0xcd], vec![7]));
     assert_eq!(node.resolve("silent.example.com", A).code, SERVFAIL);
     let mut non_recursive = query("example.com", A, None);
     non_recursive[2] = 0;
@@ -463,9 +471,9 @@ fn restart_never_reports_a_service_as_missing() {
             return false;
         }
         let Ok(length) = socket.recv(&mut bytes) else { return false };
-        let answer = DnsResponse::parse(&bytes[..length]);
-        assert!(answer.code == SERVFAIL || answer.hosts() == [1], "{answer:?}");
-        answer.code == NO_ERROR
+        let response = DnsResponse::parse(&bytes[..length]);
+        assert!(response.code == SERVFAIL || response.hosts() == [1], "{response:?}");
+        response.code == NO_ERROR
     });
     node.server.wait();
 }

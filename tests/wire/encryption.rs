@@ -45,20 +45,23 @@ fn http_readers_get_the_plaintext_of_client_encrypted_configs() {
     let client = config_client(&server);
     let id = "cipher-aes-read";
     publish_over_grpc(&client, id, CIPHERTEXT, KEY);
-    let found = stored(&client, id);
-    assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!(CIPHERTEXT), &json!(KEY)));
+    let config = stored(&client, id);
+    assert_eq!(
+        (&config["content"], &config["encryptedDataKey"]),
+        (&json!(CIPHERTEXT), &json!(KEY))
+    );
 
     let plain = send_ok(&server, "GET", &v1(id, ""));
     assert_eq!((plain.text(), plain.header("encrypted-data-key")), ("nacos", Some(KEY)));
-    let in_data = |answer: &Response| answer.json()["data"].clone();
+    let in_data = |response: &Response| response.json()["data"].clone();
     let v2 = format!("/nacos/v2/cs/config?dataId={id}&group=G");
     assert_eq!(in_data(&send_ok(&server, "GET", &v2)), "nacos");
     let name = format!("dataId={id}&groupName=G");
-    let of_client =
+    let client_config =
         in_data(&send_ok(&server, "GET", &format!("/nacos/v3/client/cs/config?{name}")));
     // The key is omitted, so that clients do not try to decrypt the plaintext.
     assert_eq!(
-        (&of_client["content"], &of_client["encryptedDataKey"]),
+        (&client_config["content"], &client_config["encryptedDataKey"]),
         (&json!("nacos"), &json!(""))
     );
     for path in [ADMIN, "/nacos/v3/console/cs/config"] {
@@ -102,8 +105,8 @@ fn http_writes_are_stored_encrypted() {
     let poll = "/nacos/v1/cs/configs/listener";
     assert_eq!(http.request_with("POST", poll, form, body.as_bytes()).text(), "");
     let cas = format!("casMd5: {md5_of_other}\r\n");
-    let done = http.request_with("POST", &v1(id, "&content=third"), &cas, b"");
-    assert_eq!(done.text(), "true", "a conditional publish after the readable text");
+    let response = http.request_with("POST", &v1(id, "&content=third"), &cas, b"");
+    assert_eq!(response.text(), "true", "a conditional publish after the readable text");
     assert_eq!(http.request_with("POST", &v1(id, "&content=lost"), &cas, b"").text(), "false");
 }
 

@@ -16,7 +16,6 @@ struct EventReader {
 }
 
 impl EventReader {
-    /// Runs the command with these arguments.
     fn start(server: &Server, more: &[&str]) -> Self {
         let mut command = Command::new(binary());
         command.env_clear().args(["events", "--json", "--data"]).arg(data(server)).args(more);
@@ -36,7 +35,6 @@ impl EventReader {
         }
     }
 
-    /// Asserts that the next event has these values.
     #[track_caller]
     fn assert_next(&mut self, expected: &Value) {
         let event = self.next();
@@ -86,19 +84,19 @@ fn every_change_is_streamed_and_readers_can_resume() {
 
     drop(publisher);
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=app.yaml&group=G");
-    let mut again = EventReader::start(&server, &["--after", &position]);
-    let mut seen = [again.next(), again.next()];
+    let mut resumed = EventReader::start(&server, &["--after", &position]);
+    let mut seen = [resumed.next(), resumed.next()];
     seen.sort_by_key(|event| event["kind"].to_string());
     let [config, instance] = seen;
     assert_eq!((&config["kind"], &config["ip"]), (&json!("config-removed"), &json!("127.0.0.1")));
     assert_eq!(instance["kind"], "instance-removed", "{instance}");
     assert_eq!(instance["cause"], "disconnect", "{instance}");
 
-    let position = again.position();
+    let position = resumed.position();
     let mut dev = EventReader::start(&server, &["--namespace", "dev", "--after", &position]);
     for namespace in ["public", "dev"] {
-        let what = format!("serviceName=beats&ip=10.0.0.2&port=81&namespaceId={namespace}");
-        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
+        let query = format!("serviceName=beats&ip=10.0.0.2&port=81&namespaceId={namespace}");
+        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
     }
     dev.assert_next(
         &json!({"kind": "instance-registered", "namespace": "dev", "service": "beats"}),

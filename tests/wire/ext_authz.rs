@@ -44,11 +44,11 @@ fn policy(port: u16) -> (GrpcServer, CheckLog) {
 }
 
 fn settings(port: u16, more: &[&str]) -> Vec<String> {
-    let own = [
+    let defaults = [
         &format!("nacre.auth.ext-authz.address=http://127.0.0.1:{port}"),
         "nacre.auth.ext-authz.namespaces=shop,other",
     ];
-    let all = own.iter().chain(more);
+    let all = defaults.iter().chain(more);
     all.flat_map(|setting| ["-D".to_owned(), (*setting).to_owned()]).collect()
 }
 
@@ -62,8 +62,8 @@ fn publish_all(client: &Client, token: &str) {
         [("open", "shop"), ("closed", "shop"), ("open", "free"), ("closed", "free")]
     {
         let publish = json!({"dataId": name, "group": "G", "tenant": tenant, "content": "x"});
-        let done = grpc(client, "ConfigPublishRequest", &publish, &[("accessToken", token)]);
-        assert_eq!(done["resultCode"], 200, "{done}");
+        let response = grpc(client, "ConfigPublishRequest", &publish, &[("accessToken", token)]);
+        assert_eq!(response["resultCode"], 200, "{response}");
     }
 }
 
@@ -71,14 +71,14 @@ fn publish_all(client: &Client, token: &str) {
 fn policy_applies_to_its_namespace_on_every_api() {
     let port = free_port();
     let (_policy, checks) = policy(port);
-    let town = start_server(port, &[]);
-    let server = &town.server;
-    let (dev, boss) = (town.user("dev", "shop:*:*", "rw"), town.user("boss", "*:*:*", "rw"));
-    let weak = town.user("weak", "shop:*:naming/*", "r");
-    let wide = town.user("wide", "*:*:*", "rw");
+    let auth = start_server(port, &[]);
+    let server = &auth.server;
+    let (dev, boss) = (auth.user("dev", "shop:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
+    let weak = auth.user("weak", "shop:*:naming/*", "r");
+    let wide = auth.user("wide", "*:*:*", "rw");
     let client = client_as(server, Profile::module("config"));
     publish_all(&client, &boss);
-    // Payload.
+    // Nacos' gRPC.
     let query = |name: &str, tenant: &str, token: &str| {
         let query = json!({"dataId": name, "group": "G", "tenant": tenant});
         grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", token)])
@@ -111,8 +111,8 @@ fn policy_applies_to_its_namespace_on_every_api() {
     // A request that names no single config returns nothing from a namespace that is denied as a
     // whole.
     let find = "/nacos/v3/console/nacre/find?text=closed";
-    let found = |token: &str| send(server, "GET", find, "", token).text().contains("\"shop\"");
-    assert_eq!((found(&dev), found(&boss)), (false, true));
+    let is_found = |token: &str| send(server, "GET", find, "", token).text().contains("\"shop\"");
+    assert_eq!((is_found(&dev), is_found(&boss)), (false, true));
     // The policy can only restrict access, and is not consulted if the user lacks the permission.
     let count = || checks.lock().unwrap().len();
     let before = count();
@@ -141,8 +141,8 @@ fn policy_applies_to_its_namespace_on_every_api() {
 fn on_failure_setting_applies_when_the_service_fails() {
     let port = free_port();
     for (more, status) in [(vec![], 503), (vec!["nacre.auth.ext-authz.on-failure=allow"], 200)] {
-        let own = ["nacre.auth.ext-authz.cache-ms=0", "nacre.auth.ext-authz.timeout-ms=2000"];
-        let settings = settings(port, &[&more[..], &own].concat());
+        let overrides = ["nacre.auth.ext-authz.cache-ms=0", "nacre.auth.ext-authz.timeout-ms=2000"];
+        let settings = settings(port, &[&more[..], &overrides].concat());
         let server = Server::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
         let list = |namespace: &str| {
             let path = format!("/nacos/v1/ns/instance/list?serviceName=s&namespaceId={namespace}");
@@ -181,8 +181,8 @@ fn on_failure_setting_applies_when_the_service_fails() {
         let (_policy, _) = policy(port);
         until("the service decides again", || list("shop").status == 403);
         until_metric(&server, "nacre_policy_questions_total{outcome=\"refused\"}", 1.0);
-        let silent = metric(&server, "nacre_policy_questions_total{outcome=\"no_answer\"}");
-        assert!(silent >= 1.0, "{silent}");
+        let unanswered = metric(&server, "nacre_policy_questions_total{outcome=\"no_answer\"}");
+        assert!(unanswered >= 1.0, "{unanswered}");
     }
 }
 
@@ -212,12 +212,12 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
 fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
     let port = free_port();
     let _policy = policy(port);
-    let town = start_server(port, &["nacre.consul.enabled=true"]);
+    let auth = start_server(port, &["nacre.consul.enabled=true"]);
     for (user, namespace, status) in
         [("dev", "shop", 403), ("boss", "shop", 200), ("x", "free", 200)]
     {
-        let token = town.user(user, "*:*:*", "r");
+        let token = auth.user(user, "*:*:*", "r");
         let target = format!("/v1/catalog/services?dc={namespace}&token={token}");
-        assert_eq!(http::send(&town.server, "GET", &target).status, status, "{user}");
+        assert_eq!(http::send(&auth.server, "GET", &target).status, status, "{user}");
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::wire::support::*;
 use nacre_api::http_api::rows;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::{ClientError, Profile};
 use nacre_proto::request::{Kind, Module};
 use nacre_proto::standard::health::{HealthListRequest, HealthListResponse};
@@ -46,7 +46,7 @@ fn other_routes(disabled: &str) -> &'static [&'static str] {
 }
 
 #[test]
-fn the_http_api_and_its_description_lack_the_other_module() {
+fn http_api_and_its_description_omit_the_disabled_module() {
     for (mode, disabled, part, kept) in
         [("naming", "config", "/cs/", "/ns/"), ("config", "naming", "/ns/", "/cs/")]
     {
@@ -75,7 +75,7 @@ fn the_http_api_and_its_description_lack_the_other_module() {
 }
 
 #[test]
-fn grpc_has_no_handlers_for_the_other_module() {
+fn grpc_has_no_handlers_for_the_disabled_module() {
     for (mode, disabled) in [("naming", Module::Config), ("config", Module::Naming)] {
         let server = start(mode);
         let client = client_as(&server, Profile::module(mode));
@@ -87,7 +87,7 @@ fn grpc_has_no_handlers_for_the_other_module() {
 }
 
 #[test]
-fn the_typed_api_with_its_health_and_reflection_lacks_the_other_module() {
+fn typed_api_health_and_reflection_omit_the_disabled_module() {
     for (mode, present, absent) in
         [("naming", NAMING_SERVICE, CONFIG_SERVICE), ("config", CONFIG_SERVICE, NAMING_SERVICE)]
     {
@@ -98,15 +98,15 @@ fn the_typed_api_with_its_health_and_reflection_lacks_the_other_module() {
             assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{path}: {error}");
         }
         let path = "/grpc.health.v1.Health/List";
-        let mut health = Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        let mut health = GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
         health.send(&HealthListRequest {}).unwrap();
-        health.end().unwrap();
+        health.half_close().unwrap();
         let HealthListResponse { statuses } = health.next(WAIT).unwrap();
         assert!(statuses.contains_key(present) && !statuses.contains_key(absent), "{statuses:?}");
 
         let path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-        let mut stream: Messages<ServerReflectionResponse> =
-            Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        let mut stream: GrpcStream<ServerReflectionResponse> =
+            GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
         let mut reflect = |request| {
             let message_request = Some(request);
             stream.send(&ServerReflectionRequest { host: String::new(), message_request }).unwrap();
@@ -123,12 +123,13 @@ fn the_typed_api_with_its_health_and_reflection_lacks_the_other_module() {
 fn the_data_of_a_disabled_module_is_kept_and_is_not_probed() {
     let mut port = Port::open();
     let mut server = start("all");
-    let pace = "entry=tcpHealthParams&value=%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
+    let check_params =
+        "entry=tcpHealthParams&value=%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     send_ok(&server, "POST", &format!("{CONFIG}&content=one"));
     let instance =
         format!("/nacos/v1/ns/instance?serviceName=kept&ip=127.0.0.1&port={}", port.number());
     let create_instance = |server: &Server| {
-        send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?{pace}"));
+        send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?{check_params}"));
         send_ok(server, "POST", &format!("{instance}&ephemeral=false"));
     };
     create_instance(&server);

@@ -2,7 +2,7 @@
 
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Push, ServiceName, instance};
-use nacre_proto::client::Named;
+use nacre_proto::client::NamedMessage;
 use nacre_proto::client::push::{NamingFuzzyWatchChangeNotifyRequest, NamingFuzzyWatchSyncRequest};
 use nacre_testkit::server::Server;
 use std::collections::BTreeSet;
@@ -61,7 +61,7 @@ fn initial_sync_of_23_services_has_3_batches_and_a_finish() {
     publish(&publisher, "fw-init", "payment");
     until_listed(&publisher, "fw-init", 24);
     let pattern = "fw-init>>DEFAULT_GROUP>>order*";
-    let began = Instant::now();
+    let started_at = Instant::now();
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
     let (mut batches, mut keys) = (BTreeSet::new(), BTreeSet::new());
     for _ in 0..3 {
@@ -73,17 +73,17 @@ fn initial_sync_of_23_services_has_3_batches_and_a_finish() {
         batches.insert(sync.current_batch);
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
-    assert_lasted(began.elapsed(), SYNC_AFTER);
+    assert_lasted(started_at.elapsed(), SYNC_AFTER);
     assert_eq!(batches, BTreeSet::from([1, 2, 3]));
     let expected = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
     assert_eq!(keys, expected.collect());
     expect_finish(&watcher, pattern);
-    assert_lasted(began.elapsed(), SYNC_AFTER + FINISH_AFTER - Duration::from_millis(100));
+    assert_lasted(started_at.elapsed(), SYNC_AFTER + FINISH_AFTER - Duration::from_millis(100));
     assert!(watcher.next_push(QUIET).is_err());
 }
 
 #[test]
-fn a_watch_that_matches_nothing_is_finished_at_once() {
+fn watch_without_matches_finishes_immediately() {
     let server = shared_server();
     let watcher = client(&server);
     let pattern = "fw-empty>>*>>*";

@@ -31,7 +31,7 @@ fn clients_get_a_reset_and_the_exit_code_is_0() {
 #[test]
 fn shutdown_sends_goaway() {
     let mut server = Server::start();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     peer.send_setup(1, br#"{"labels":{"source":"sdk","module":"naming"}}"#).unwrap();
     peer.send_unary(3, "HealthCheckRequest", b"{}").unwrap();
     peer.read_response(3, WAIT).unwrap();
@@ -40,7 +40,7 @@ fn shutdown_sends_goaway() {
     assert_eq!(frame.error_code(), Some(0), "NO_ERROR");
     assert_eq!(&frame.payload[8..], b"app_requested");
     peer.expect_close(WAIT).unwrap();
-    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|status| status.code()), Some(0));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn disconnects_during_shutdown_change_no_list() {
         }
     }
     assert!(got_reset, "the watcher was told as well");
-    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|status| status.code()), Some(0));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn open_connections_are_served_and_new_ones_are_refused() {
     let result = client.query(&service("stopping-query"), "", false);
     assert!(result.is_ok() || client.is_closed(), "{result:?}");
     until("the listener is closed", || TcpStream::connect(server.grpc_address()).is_err());
-    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|status| status.code()), Some(0));
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn readiness_fails_during_shutdown() {
     server.send_sigterm();
     let path = "/nacos/v1/console/health/readiness";
     until("not ready any more", || get_text(&server, path).is_none());
-    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|status| status.code()), Some(0));
 }
 
 #[test]

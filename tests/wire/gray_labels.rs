@@ -64,8 +64,8 @@ fn a_release_reaches_the_listeners_whose_labels_match() {
     };
     assert_eq!(up_to_date(), 1, "the matching client still has the formal content");
     let gray = query(&north, id);
-    let shown = ["content", "contentType", "beta", "tag"].map(|key| gray[key].clone());
-    assert_eq!(shown, [json!("north"), json!("yaml"), json!(false), Value::Null]);
+    let fields = ["content", "contentType", "beta", "tag"].map(|key| gray[key].clone());
+    assert_eq!(fields, [json!("north"), json!("yaml"), json!(false), Value::Null]);
     assert!(!listen(&north, id, &gray["md5"]));
 
     // A new rule with the same content moves the release to other clients.

@@ -21,7 +21,7 @@ const MULTIPART: &str = "content-type: multipart/form-data; boundary=edge\r\n";
 /// AppleDouble: the attributes that macOS stores in a second file.
 const APPLE_DOUBLE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
 
-fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
+fn zip_archive(entries: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in entries {
         zip.start_file(*name, SimpleFileOptions::default()).unwrap();
@@ -57,19 +57,21 @@ fn export_repacked_on_macos_or_windows_is_imported() {
     create_namespace(&server, "hand-packed");
     let metadata = b"\xef\xbb\xbf# of the old server\r\nmetadata:\r\n- group: G\r\n  dataId: a.yaml\r\n\
                      \x20 type: yaml  # as before\r\n  desc: |-\r\n    one\r\n    two\r\n  tenant: dev\r\n";
-    let of_mac = file(&[
+    let macos_zip = zip_archive(&[
         ("export/.metadata.yml", metadata),
         ("export/G/a.yaml", b"a: 1"),
         ("export/G/b.yaml", b"b: \xc4\xe3"),
         ("__MACOSX/export/G/._a.yaml", APPLE_DOUBLE),
     ]);
-    let of_windows = file(&[(".metadata.yml", metadata), ("G\\a.yaml", b"\xff\xfea\0:\0 \x001\0")]);
+    let windows_zip =
+        zip_archive(&[(".metadata.yml", metadata), ("G\\a.yaml", b"\xff\xfea\0:\0 \x001\0")]);
     for path in import_routes("hand-packed") {
-        for (file, others) in
-            [(&of_mac, &["__MACOSX/export/G/._a.yaml", "export/G/b.yaml"][..]), (&of_windows, &[])]
-        {
-            let gone = format!("{CONFIGS}?dataId=a.yaml&group=G&tenant=hand-packed");
-            send_ok(&server, "DELETE", &gone);
+        for (file, others) in [
+            (&macos_zip, &["__MACOSX/export/G/._a.yaml", "export/G/b.yaml"][..]),
+            (&windows_zip, &[]),
+        ] {
+            let config_path = format!("{CONFIGS}?dataId=a.yaml&group=G&tenant=hand-packed");
+            send_ok(&server, "DELETE", &config_path);
             let (_, report) = report(&import(&server, &path, file));
             assert_eq!(report["succCount"], 1, "{path}: {report}");
             let names = report["unrecognizedData"].as_array().cloned().unwrap_or_default();
@@ -77,8 +79,8 @@ fn export_repacked_on_macos_or_windows_is_imported() {
             names.sort_unstable();
             assert_eq!(names, others.iter().map(|name| Some(*name)).collect::<Vec<_>>(), "{path}");
             assert_eq!(content(&server, "hand-packed", "a.yaml").as_deref(), Some("a: 1"));
-            let found = detail(&server, "hand-packed", "a.yaml");
-            assert_eq!((&found["type"], &found["desc"]), (&json!("yaml"), &json!("one\ntwo")));
+            let config = detail(&server, "hand-packed", "a.yaml");
+            assert_eq!((&config["type"], &config["desc"]), (&json!("yaml"), &json!("one\ntwo")));
         }
     }
 }
@@ -88,7 +90,7 @@ fn old_export_gets_types_from_file_extensions() {
     let server = shared_server();
     create_namespace(&server, "hand-old");
     let meta = b"G.one~yaml.app=shop\rG.two~properties.app=till\r";
-    let old = file(&[
+    let old = zip_archive(&[
         (".meta.yml", meta),
         ("G/one.yaml", b"a: 1"),
         ("G/two.properties", b"a=1"),
@@ -103,9 +105,9 @@ fn old_export_gets_types_from_file_extensions() {
         ("three.json", "json", ""),
         ("four", "text", ""),
     ] {
-        let found = detail(&server, "hand-old", data_id);
+        let config = detail(&server, "hand-old", data_id);
         let expected = (&json!(config_type), &json!(application));
-        assert_eq!((&found["type"], &found["appName"]), expected, "{data_id}");
+        assert_eq!((&config["type"], &config["appName"]), expected, "{data_id}");
     }
 }
 
@@ -136,7 +138,8 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
 fn invalid_file_is_rejected_with_reason_and_location() {
     let server = shared_server();
     create_namespace(&server, "hand-bad");
-    let metadata = |text: &'static str| file(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
+    let metadata =
+        |text: &'static str| zip_archive(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
     for path in import_routes("hand-bad") {
         for (file, code, reason) in [
             (b"nonsense".to_vec(), 100_004, "not a zip file"),
@@ -147,7 +150,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
             ),
             (metadata("metadata:\n- dataId: 'a\n"), 100_002, "line 2"),
             (metadata("metadata: []\n"), 100_005, "G/a: not listed in .metadata.yml"),
-            (file(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
+            (zip_archive(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
         ] {
             let response = import(&server, &path, &file);
             assert_eq!(report(&response).0, code, "{path}: {}", response.text());
@@ -162,7 +165,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
     }
     // A config that may not be published is reported by its name.
-    let odd = file(&[
+    let odd = zip_archive(&[
         (".metadata.yml", b"metadata:\n- {dataId: a b, group: G, type: text}\n"),
         ("G/a b", b"x"),
     ]);
@@ -179,7 +182,7 @@ fn missing_import_items_use_nacos_messages() {
     create_namespace(&server, "hand-words");
     let listed = b"metadata:\n- {dataId: gone, group: G, type: text}\n\
                    - {dataId: a, group: G, type: text}\n";
-    let odd = file(&[(".metadata.yml", listed), ("G/a", b"x"), ("G/more", b"x")]);
+    let odd = zip_archive(&[(".metadata.yml", listed), ("G/a", b"x"), ("G/more", b"x")]);
     let [v1, v3, console] = import_routes("hand-words");
     let chinese = ["未在文件中找到: G/gone", "未在元数据中找到: G/more"];
     let english = ["Item not found in file: G/gone", "Item not found in metadata: G/more"];
@@ -191,7 +194,8 @@ fn missing_import_items_use_nacos_messages() {
         let others: Vec<_> = others.iter().map(|other| other["itemName"].as_str()).collect();
         assert_eq!(others, names.map(Some), "{path}");
     }
-    let bad = file(&[(".metadata.yml", b"metadata:\n- {group: G, type: yaml}\n"), ("G/a", b"x")]);
+    let bad =
+        zip_archive(&[(".metadata.yml", b"metadata:\n- {group: G, type: yaml}\n"), ("G/a", b"x")]);
     let json = import(&server, &v1, &bad).json();
     assert_eq!((&json["code"], &json["message"]), (&json!(100_002), &json!("导入的元数据非法")));
 }

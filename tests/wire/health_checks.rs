@@ -16,9 +16,9 @@ const PASSED: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 /// Sets the shortest check intervals that the switches allow: 0.5 s, and 3 s after a refused
 /// connection.
 fn speed_up_checks(server: &Server) {
-    let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
+    let params = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     for kind in ["tcp", "http"] {
-        let path = format!("entry={kind}HealthParams&value={pace}");
+        let path = format!("entry={kind}HealthParams&value={params}");
         send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?{path}"));
     }
 }
@@ -30,8 +30,8 @@ fn register(server: &Server, name: &ServiceName, ip: &str, port: u16) {
 
 fn set_checker(server: &Server, name: &ServiceName, checker: &str, port: u16) {
     let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort={port}", name.name);
-    let how = format!("useInstancePort4Check=false&healthChecker={checker}");
-    send_ok(server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
+    let check = format!("useInstancePort4Check=false&healthChecker={checker}");
+    send_ok(server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{check}"));
 }
 
 /// Waits until the subscriber gets this health for the instance at this port.
@@ -67,9 +67,9 @@ fn http_check_expects_200_on_the_cluster_port() {
     speed_up_checks(&server);
     let name = service("checked-http");
     let peer = StatusServer::start(500);
-    // The instance's own port is never checked. Another instance, in another cluster, stays
-    // healthy: setting a cluster by hand gives the service a threshold, and without a healthy
-    // instance all would be shown as healthy (`naming.md` 5.2).
+    // The instance's own port is never checked. A second instance, in another cluster, stays
+    // healthy: configuring a cluster gives the service a protection threshold, and without a
+    // healthy instance all would be reported as healthy (`naming.md` 5.2).
     register(&server, &name, "127.0.0.1", 1);
     let open = Port::open();
     register(&server, &name, "127.0.0.1&clusterName=other", open.number());
@@ -91,7 +91,7 @@ fn unchecked_instances_keep_their_health_and_are_counted() {
     for (ip, port) in [("0.0.0.0", 80), ("0.0.0.0", 81), ("host.example", 80)] {
         register(&server, &name, ip, port);
     }
-    let unchecked = |why: &str| format!("nacre_unchecked_instances{{why=\"{why}\"}}");
+    let unchecked = |reason: &str| format!("nacre_unchecked_instances{{why=\"{reason}\"}}");
     until_metric(&server, &unchecked("address_forbidden"), 2.0);
     until_metric(&server, &unchecked("name_not_address"), 1.0);
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
@@ -110,8 +110,8 @@ fn invalid_checker_is_rejected() {
         ("%22LDAP%22", "JSON of a known type"),
     ] {
         let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort=80", name.name);
-        let how = format!("useInstancePort4Check=true&healthChecker=%7B%22type%22:{checker}%7D");
-        let response = send(&server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
+        let check = format!("useInstancePort4Check=true&healthChecker=%7B%22type%22:{checker}%7D");
+        let response = send(&server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{check}"));
         assert_eq!(response.status, 400, "{checker}: {}", response.text());
         assert!(response.text().contains(reason), "{checker}: {}", response.text());
     }

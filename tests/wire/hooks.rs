@@ -257,8 +257,8 @@ fn cloud_events_are_signed() {
         Receiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
     send_ok(&server, "POST", &target("signed", "&content=x"));
     let event = receiver.next();
-    let type_of = event.header("content-type");
-    assert_eq!(type_of, "application/cloudevents+json;charset=UTF-8");
+    let content_type = event.header("content-type");
+    assert_eq!(content_type, "application/cloudevents+json;charset=UTF-8");
     let body = &event.body;
     assert_eq!((&body["specversion"], &body["id"]), (&json!("1.0"), &json!(event.id())));
     assert_eq!(
@@ -275,18 +275,18 @@ fn cloud_events_are_signed() {
 /// The receiver is another node, because any successful response will do.
 #[test]
 fn https_receiver_needs_a_trusted_certificate() {
-    let (right, wrong) = (Certificates::generate(), Certificates::generate());
-    let receiver = Server::spawn_on(free_port(), &borrowed(&right.http()));
+    let (trusted, untrusted) = (Certificates::generate(), Certificates::generate());
+    let receiver = Server::spawn_on(free_port(), &borrowed(&trusted.http()));
     let port = receiver.http_port();
     until("it listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     let path = "/nacos/v1/cs/configs?dataId=told&group=G&content=x";
     let url = format!("https://localhost:{port}{path}");
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
     let outcomes = ["sent", "try_failed"];
-    for (certificates, outcome) in [(&wrong, outcomes[1]), (&right, outcomes[0])] {
-        let authority = format!("nacre.webhook.ca-file={}", certificates.path("authority"));
+    for (certificates, outcome) in [(&untrusted, outcomes[1]), (&trusted, outcomes[0])] {
+        let ca_file = format!("nacre.webhook.ca-file={}", certificates.path("authority"));
         let on = "nacos.core.config.plugin.webhook.enabled=true";
-        let server = Server::start_with(&["-D", on, "-D", &url, "-D", &authority]);
+        let server = Server::start_with(&["-D", on, "-D", &url, "-D", &ca_file]);
         send_ok(&server, "POST", &target("sealed", "&content=x"));
         let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
         until_metric(&server, &series(outcome), 1.0);
@@ -308,11 +308,11 @@ fn import_accepts_only_allowed_types() {
     publish_ok(&server, "", "a.yaml", "a:+1", "type=yaml");
     publish_ok(&server, "", "b.txt", "b", "");
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
-    let done = report(&import(&server, &format!("{ADMIN}/import?namespaceId=to"), &file.body)).1;
-    assert_eq!((&done["succCount"], &done["unrecognizedCount"]), (&json!(1), &json!(1)));
-    let left = &done["unrecognizedData"][0];
-    assert_eq!(left["itemName"], "G/b.txt");
-    assert_eq!(left["reason"], "importing configs of type text is not allowed");
+    let result = report(&import(&server, &format!("{ADMIN}/import?namespaceId=to"), &file.body)).1;
+    assert_eq!((&result["succCount"], &result["unrecognizedCount"]), (&json!(1), &json!(1)));
+    let skipped = &result["unrecognizedData"][0];
+    assert_eq!(skipped["itemName"], "G/b.txt");
+    assert_eq!(skipped["reason"], "importing configs of type text is not allowed");
     assert_eq!(send(&server, "GET", &target("b.txt", "&tenant=to")).status, 404);
 }
 
@@ -365,14 +365,14 @@ fn invalid_webhook_settings_fail_startup() {
         let secret = format!("nacre.webhook.secret={secret}");
         let on = "nacos.core.config.plugin.webhook.enabled=true";
         let data = nacre_testkit::server::Directory::new("webhook");
-        let ended = std::process::Command::new(nacre_testkit::server::binary())
+        let output = std::process::Command::new(nacre_testkit::server::binary())
             .args(["--data"])
             .arg(data.path())
             .args(["-D", &url, "-D", on, "-D", &secret])
             .output()
             .expect("run the server");
-        let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert_eq!(ended.status.code(), Some(3), "{stderr}");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(3), "{stderr}");
         assert!(stderr.contains(expected), "{stderr}");
         assert!(
             !stderr.contains("/token") && !stderr.contains("c2hvcnQ"),

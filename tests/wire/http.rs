@@ -122,19 +122,19 @@ fn metrics_count_client_activity() {
 #[test]
 fn grpc_port_serves_a_plain_health_check() {
     use nacre_client::http2::frame::{flag, kind};
-    use nacre_client::http2::hpack::{Keep, put_field};
+    use nacre_client::http2::hpack::{Indexing, put_field};
     let server = shared_server();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let mut block = Vec::new();
     let fields =
         [(":method", "GET"), (":scheme", "http"), (":path", "/health"), (":authority", "x")];
     for (name, value) in fields {
-        put_field(name, value, Keep::Forget, &mut block);
+        put_field(name, value, Indexing::Without, &mut block);
     }
     peer.send_frame(kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, 1, &block).unwrap();
-    let answer = peer.read_response(1, WAIT).unwrap();
-    assert_eq!(answer.header(":status"), Some("200"));
-    assert!(!answer.data.is_empty());
+    let response = peer.read_response(1, WAIT).unwrap();
+    assert_eq!(response.header(":status"), Some("200"));
+    assert!(!response.data.is_empty());
 }
 
 #[test]

@@ -7,7 +7,6 @@ use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
-/// Paths that take parameters, and methods for them.
 const ENDPOINTS: [(&str, &str); 16] = [
     ("POST", "/nacos/v1/ns/instance"),
     ("PUT", "/nacos/v1/ns/instance"),
@@ -222,7 +221,7 @@ fn context_path_is_configurable() {
 #[test]
 fn disabled_and_missing_routes_report_the_reason() {
     let server = Server::start_with(&["-D", "nacos.extension.ai.enabled=false"]);
-    for (method, path, what) in [
+    for (method, path, feature) in [
         ("GET", "/v3/admin/ai/mcp/list", "the AI registry"),
         ("GET", "/v3/admin/ai/a2a/list?pageNo=1", "the AI registry"),
         ("POST", "/v3/admin/ai/a2a", "the AI registry"),
@@ -234,7 +233,10 @@ fn disabled_and_missing_routes_report_the_reason() {
     ] {
         let response = send(&server, method, &format!("/nacos{path}"));
         assert_eq!(response.status, 501, "{path}: {response:?}");
-        assert!(response.text().contains(&format!("{what} is disabled")), "{path}: {response:?}");
+        assert!(
+            response.text().contains(&format!("{feature} is disabled")),
+            "{path}: {response:?}"
+        );
     }
     for path in ["/v3/admin/ai", "/v3/admin/ai/", "/v3/client/ai", "/v3/admin/core/plugin"] {
         assert_eq!(send(&server, "GET", &format!("/nacos{path}")).status, 404, "{path}");

@@ -24,8 +24,8 @@ fn updated_metadata_overrides_registered_metadata() {
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=1,b=1"));
     send_ok(&server, "PUT", &format!("{V1}/instance?{address}&weight=3&metadata=b=2,c=2"));
     let expected = json!({"a": "1", "b": "2", "c": "2"});
-    let shown = host(&server, "laid");
-    assert_eq!((&shown["metadata"], &shown["weight"]), (&expected, &json!(3.0)));
+    let updated = host(&server, "laid");
+    assert_eq!((&updated["metadata"], &updated["weight"]), (&expected, &json!(3.0)));
     server.kill();
     server.start_again();
     assert_eq!(host(&server, "laid")["metadata"], expected);
@@ -89,8 +89,8 @@ fn health_can_be_set_manually_only_without_a_checker() {
     let other = "serviceName=by_hand&ip=10.0.0.2&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V1}/instance?{other}"));
     assert_eq!(host(&server, "by_hand")["healthy"], false);
-    let shown = send_ok(&server, "GET", &format!("{V1}/service?serviceName=by_hand")).json();
-    assert_eq!(shown["clusters"][0]["healthChecker"]["type"], "NONE");
+    let detail = send_ok(&server, "GET", &format!("{V1}/service?serviceName=by_hand")).json();
+    assert_eq!(detail["clusters"][0]["healthChecker"]["type"], "NONE");
     let checkers = send_ok(&server, "GET", &format!("{V1}/health/checkers")).json();
     assert_eq!(checkers["HTTP"]["expectedResponseCode"], 200);
 }
@@ -103,9 +103,9 @@ fn services_survive_a_restart() {
     assert_eq!(send(&server, "POST", &path).json()["code"], 21_007);
     server.kill();
     server.start_again();
-    let shown = send_ok(&server, "GET", &path).json()["data"].clone();
-    assert_eq!((&shown["protectThreshold"], &shown["ephemeral"]), (&json!(0.5), &json!(false)));
-    assert_eq!(shown["metadata"], json!({"a": "b"}));
+    let detail = send_ok(&server, "GET", &path).json()["data"].clone();
+    assert_eq!((&detail["protectThreshold"], &detail["ephemeral"]), (&json!(0.5), &json!(false)));
+    assert_eq!(detail["metadata"], json!({"a": "b"}));
     let instance = format!("{V3}/instance?serviceName=kept&ip=10.0.0.1&port=80&ephemeral=false");
     send_ok(&server, "POST", &instance);
     assert_eq!(send(&server, "DELETE", &path).json()["code"], 21_009, "it has an instance");
@@ -121,14 +121,14 @@ fn v3_shows_instances_to_administrators() {
     send_ok(&server, "POST", &format!("{V3}/instance?{address}&metadata=a=1"));
     send_ok(&server, "PUT", &format!("{V3}/instance/partial?{address}&enabled=false"));
     let list = format!("{V3}/instance/list?serviceName=v3_admin");
-    let shown = send_ok(&server, "GET", &list).json()["data"][0].clone();
-    assert_eq!((&shown["enabled"], &shown["ephemeral"]), (&json!(false), &json!(false)));
+    let listed = send_ok(&server, "GET", &list).json()["data"][0].clone();
+    assert_eq!((&listed["enabled"], &listed["ephemeral"]), (&json!(false), &json!(false)));
     assert_eq!(send(&server, "GET", &format!("{list}&clusterName=x")).status, 404);
     assert_eq!(send(&server, "GET", &format!("{list}x")).status, 404);
     let one = send_ok(&server, "GET", &format!("{V3}/instance?{address}")).json()["data"].clone();
     assert_eq!((&one["ip"], &one["metadata"]["a"]), (&json!("10.0.0.1"), &json!("1")));
-    let whole = send_ok(&server, "GET", &format!("{V3}/service?serviceName=v3_admin")).json();
-    assert_eq!(whole["data"]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "10.0.0.1");
+    let detail = send_ok(&server, "GET", &format!("{V3}/service?serviceName=v3_admin")).json();
+    assert_eq!(detail["data"]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "10.0.0.1");
 }
 
 #[test]
@@ -165,17 +165,18 @@ fn catalogs_list_ephemeral_and_persistent_services() {
         for (page, name) in (1..).zip(expected) {
             let query = query.replace("pageNo=1", &format!("pageNo={page}"));
             let path = format!("{V1}/catalog/services?{query}&{filter}");
-            let shown = send_ok(&server, "GET", &path).json();
-            assert_eq!(shown["count"], expected.len(), "{filter}");
-            assert_eq!(shown["serviceList"][0]["name"], *name, "{filter}, page {page}");
+            let filtered = send_ok(&server, "GET", &path).json();
+            assert_eq!(filtered["count"], expected.len(), "{filter}");
+            assert_eq!(filtered["serviceList"][0]["name"], *name, "{filter}, page {page}");
         }
     }
-    let whole = send_ok(&server, "GET", &format!("{path}&withInstances=true")).json();
-    assert_eq!(whole[1]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "10.0.0.1");
-    let of_one = "serviceName=catalog_of_the_log";
-    let one = send_ok(&server, "GET", &format!("{V1}/catalog/service?{of_one}")).json();
+    let detailed = send_ok(&server, "GET", &format!("{path}&withInstances=true")).json();
+    assert_eq!(detailed[1]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "10.0.0.1");
+    let service_param = "serviceName=catalog_of_the_log";
+    let one = send_ok(&server, "GET", &format!("{V1}/catalog/service?{service_param}")).json();
     assert_eq!(one["clusters"][0]["healthChecker"]["type"], "TCP");
-    let path = format!("{V1}/catalog/instances?{of_one}&clusterName=DEFAULT&pageNo=1&pageSize=10");
+    let path =
+        format!("{V1}/catalog/instances?{service_param}&clusterName=DEFAULT&pageNo=1&pageSize=10");
     let page = send_ok(&server, "GET", &path).json();
     assert_eq!((&page["count"], &page["list"][0]["healthy"]), (&json!(1), &json!(false)));
 }
@@ -192,17 +193,19 @@ fn delivery_reports_which_clients_are_up_to_date() {
     let context = json!({"dataId": "delivered", "group": "G", "tenant": "public", "md5": "old"});
     let listen = json!({"listen": true, "configListenContexts": [context]});
     call(&client, "ConfigBatchListenRequest", &listen);
-    let shown =
+    let console_data =
         |path: &str| send_ok(&server, "GET", &format!("/v3/console/{path}")).json()["data"].clone();
-    let of_service = "ns/service/delivery?serviceName=delivered";
-    until("the subscriber has the newest revision", || shown(of_service)["haveNewest"] == 1);
-    let of_config = format!("cs/config/delivery?{config}");
-    let before = shown(&of_config);
+    let service_path = "ns/service/delivery?serviceName=delivered";
+    until("the subscriber has the newest revision", || {
+        console_data(service_path)["haveNewest"] == 1
+    });
+    let config_path = format!("cs/config/delivery?{config}");
+    let before = console_data(&config_path);
     assert_eq!((&before["clients"], &before["haveNewest"]), (&json!(1), &json!(0)));
     assert_eq!(before["rows"][0]["hasNewest"], false);
     client.deregister(&name, &instance("10.0.0.1", 80, &[])).unwrap();
     until("the change was acknowledged", || {
-        let after = shown(of_service);
+        let after = console_data(service_path);
         after["haveNewest"] == 1 && after["rows"][0]["acknowledgedAfterMs"].is_u64()
     });
     for path in

@@ -184,12 +184,12 @@ fn services_are_created_updated_read_and_deleted() {
         format!("{path}&protectThreshold=0.8&metadata=a=b&selector=%7B%22type%22:%22none%22%7D");
     assert_eq!(send_ok(&server, "POST", &create).text(), "ok");
     assert_eq!(send(&server, "POST", &create).status, 400, "it exists");
-    let shown = send_ok(&server, "GET", path).json();
-    assert_eq!((&shown["name"], &shown["protectThreshold"]), (&json!("http_made"), &json!(0.8)));
+    let detail = send_ok(&server, "GET", path).json();
+    assert_eq!((&detail["name"], &detail["protectThreshold"]), (&json!("http_made"), &json!(0.8)));
     send_ok(&server, "PUT", &format!("{path}&protectThreshold=0.1"));
-    let shown = send_ok(&server, "GET", "/nacos/v2/ns/service?serviceName=http_made").json();
+    let detail = send_ok(&server, "GET", "/nacos/v2/ns/service?serviceName=http_made").json();
     assert_eq!(
-        (&shown["data"]["protectThreshold"], &shown["data"]["metadata"]),
+        (&detail["data"]["protectThreshold"], &detail["data"]["metadata"]),
         (&json!(0.1), &json!({}))
     );
     let rejected = send(
@@ -257,8 +257,8 @@ fn server_reports_its_status_address_and_namespaces() {
     );
     for path in ["/nacos/v2/console/namespace/list", "/v3/console/core/namespace/list"] {
         // In 3.x the second path is on the console's own port, without a context path.
-        let below =
+        let full_path =
             if path.starts_with("/nacos") { path.to_owned() } else { format!("/nacos{path}") };
-        assert_eq!(send_ok(&server, "GET", &below).json()["data"][0]["namespace"], "public");
+        assert_eq!(send_ok(&server, "GET", &full_path).json()["data"][0]["namespace"], "public");
     }
 }

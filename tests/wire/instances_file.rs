@@ -35,7 +35,7 @@ fn a_change_in_a_large_service_appends_one_publication() {
     // Enough data that a rewrite, even of only this service, cannot be mistaken for an append.
     let (bulk, changing) = (client(&server), client(&server));
     let instances: Vec<_> = (1..=2_000).map(|port| instance("127.0.0.2", port, &[])).collect();
-    bulk.batch(&service("large"), &instances).expect("register");
+    bulk.batch_register(&service("large"), &instances).expect("register");
     register_and_save(&server, &changing, "large", "127.0.1.1");
     let before = file(&server);
     assert!(before.len() > 40_000, "{}", before.len());
@@ -65,10 +65,10 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
     register_and_save(&server, &stays, "s", "127.0.1.2");
     register_and_save(&server, &stays, "s", "127.0.1.3");
     server.kill();
-    let whole = file(&server);
-    let torn = whole[..whole.len() - 1].to_vec();
-    let flipped = [&torn[..], &[!whole[whole.len() - 1]]].concat();
-    let zeros = [&whole[..], &[0; 4_096]].concat();
+    let original = file(&server);
+    let torn = original[..original.len() - 1].to_vec();
+    let flipped = [&torn[..], &[!original[original.len() - 1]]].concat();
+    let zeros = [&original[..], &[0; 4_096]].concat();
     for (bytes, expected) in
         [(torn, "127.0.1.2:80"), (flipped, "127.0.1.2:80"), (zeros, "127.0.1.3:80")]
     {
@@ -91,7 +91,7 @@ fn the_file_is_compacted_when_changes_outgrow_the_snapshot() {
     for ip in ["127.0.1.1", "127.0.1.2"] {
         let written = metric(&server, WRITTEN);
         let batch: Vec<_> = (1..=200).map(|port| instance(ip, port, &[("k", &metadata)])).collect();
-        provider.batch(&service("s"), &batch).expect("register");
+        provider.batch_register(&service("s"), &batch).expect("register");
         until_metric(&server, WRITTEN, written + 200_000.0);
     }
     until_metric(&server, SNAPSHOTS, 2.0);

@@ -19,8 +19,8 @@ pub fn with_failpoint(component: &str, arguments: &[&str]) -> Server {
     Server::start_in(Directory::new("failpoint"), arguments, &failpoint)
 }
 
-fn submit(server: &Server, path: &str, of_type: &str, content: &str) -> Response {
-    let form = format!("dataId=d&groupName=G&type={of_type}&content={content}");
+fn submit(server: &Server, path: &str, config_type: &str, content: &str) -> Response {
+    let form = format!("dataId=d&groupName=G&type={config_type}&content={content}");
     send(server, "POST", path, &form, "")
 }
 
@@ -59,9 +59,9 @@ fn a_review_of_a_long_toml_text_reports_its_first_problem() {
 }
 
 #[test]
-fn deep_nesting_is_a_problem_and_overflows_no_stack() {
+fn deep_nesting_is_reported_without_a_stack_overflow() {
     let server = Server::start_with(&FORMAT_CHECK);
-    for (of_type, start, level, end) in [
+    for (config_type, start, level, end) in [
         ("json", "", "[", ""),
         ("json", "", "{\"a\":", ""),
         ("yaml", "", "[", ""),
@@ -76,10 +76,10 @@ fn deep_nesting_is_a_problem_and_overflows_no_stack() {
         // The shorter content is checked on the core's own thread.
         for depth in [3_000, 100_000] {
             let content = format!("{start}{}{end}", level.repeat(depth));
-            let review = submit(&server, REVIEW, of_type, &content).json();
-            assert!(review["data"]["problems"][0].is_object(), "{of_type} {level} {depth}");
-            let expected = if of_type == "toml" { 200 } else { 400 };
-            assert_eq!(submit(&server, ADMIN, of_type, &content).status, expected, "{level}");
+            let review = submit(&server, REVIEW, config_type, &content).json();
+            assert!(review["data"]["problems"][0].is_object(), "{config_type} {level} {depth}");
+            let expected = if config_type == "toml" { 200 } else { 400 };
+            assert_eq!(submit(&server, ADMIN, config_type, &content).status, expected, "{level}");
         }
     }
 }

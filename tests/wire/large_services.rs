@@ -23,7 +23,7 @@ fn server(settings: &[&str]) -> Server {
 fn register_large(publisher: &Client, service: &ServiceName) {
     let padding = "x".repeat(900);
     let instances = (1..=1_700).map(|port| instance("10.0.0.1", port, &[("p", &padding)]));
-    publisher.batch(service, &instances.collect::<Vec<_>>()).unwrap();
+    publisher.batch_register(service, &instances.collect::<Vec<_>>()).unwrap();
 }
 
 /// A subscriber of empty services that has acknowledged their first pushes and stopped reading.
@@ -93,7 +93,7 @@ fn a_subscriber_that_never_reads_is_disconnected() {
 
 /// Counted per connection, the responses would exceed a core's send backlog limit of 512 MiB.
 #[test]
-fn a_config_that_waits_for_many_slow_readers_counts_once() {
+fn config_queued_for_many_slow_readers_is_counted_once() {
     const READERS: usize = 160;
     let server = server(&[]);
     let content = "x".repeat(4 << 20);
@@ -102,7 +102,7 @@ fn a_config_that_waits_for_many_slow_readers_counts_once() {
     let query = json!({"dataId": "large", "group": "G", "tenant": ""}).to_string();
     let send_query = |reader: &Client| {
         reader.pause_reading();
-        reader.call_later("ConfigQueryRequest", query.as_bytes()).unwrap()
+        reader.start_call("ConfigQueryRequest", query.as_bytes()).unwrap()
     };
     let responses: Vec<_> = readers.iter().map(send_query).collect();
     until_metric(&server, "nacre_config_queries_total", READERS as f64);
@@ -116,7 +116,7 @@ fn a_config_that_waits_for_many_slow_readers_counts_once() {
     }
 }
 
-/// The listeners never query, so only the expiry of their charges opens the window.
+/// The listeners never query, so the push window reopens only when their reserved bytes expire.
 #[test]
 fn notifications_of_a_large_config_are_paced_and_reach_every_listener() {
     let server = server(&[]);

@@ -55,7 +55,7 @@ fn connections_over_the_limit_are_closed_and_counted() {
 #[test]
 fn streams_over_the_limit_are_refused_and_counted() {
     let server = Server::start();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let block = header_block("/Request/request");
     for number in 0..=STREAMS_MAX {
         peer.send_frame(kind::HEADERS, flag::END_HEADERS, 2 * number + 1, &block).unwrap();
@@ -88,7 +88,7 @@ fn oversized_message_returns_resource_exhausted() {
 #[test]
 fn oversized_header_list_gets_431_and_keeps_the_connection() {
     let server = Server::start();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let value = "v".repeat(50);
     let block = header_block_with("/Request/request", &[("x", value.as_str()); 220]);
     assert!(block.len() <= frame::FRAME_BYTES_MAX);
@@ -126,8 +126,8 @@ fn subscriptions_of_one_connection_are_bounded() {
     let over = caller.call_all("SubscribeServiceRequest", 1, |_| subscribe(PER_CONNECTION_MAX));
     assert_eq!(code(&over), (500, 503), "{over}");
     until_metric(&server, &limit("subscriptions_per_connection"), 1.0);
-    let known = caller.call_all("SubscribeServiceRequest", 1, subscribe);
-    assert_eq!(code(&known), (200, 0), "a known one is no new one");
+    let repeated = caller.call_all("SubscribeServiceRequest", 1, subscribe);
+    assert_eq!(code(&repeated), (200, 0), "a known one is no new one");
 }
 
 #[test]
@@ -166,7 +166,7 @@ impl Caller {
 
     fn new(server: &Server) -> Self {
         let mut peer = RawPeer::connect(server.grpc_address()).unwrap();
-        peer.greet(&[(setting::INITIAL_WINDOW_SIZE, 1 << 30)]).unwrap();
+        peer.send_preface(&[(setting::INITIAL_WINDOW_SIZE, 1 << 30)]).unwrap();
         let mut window = Vec::new();
         frame::put_window_update(0, (1 << 30) - 1, &mut window);
         peer.send(&window).unwrap();
@@ -236,11 +236,11 @@ fn rejection_at_a_limit_is_delayed_by_a_second() {
     for number in 0..FUZZY_WATCHES_MAX {
         client.fuzzy_watch(&format!("public>>*>>p{number}"), &[], true).unwrap();
     }
-    let began = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     let error = client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(503), "{error}");
     // The delay is back-pressure (4, after row 8).
-    assert_lasted(began.elapsed(), Duration::from_secs(1));
+    assert_lasted(started_at.elapsed(), Duration::from_secs(1));
 }
 
 #[test]
@@ -286,8 +286,8 @@ fn an_http_head_sent_too_slowly_is_closed_and_counted() {
     stream.write_all(b"GET / HTTP/1.1\r\n").unwrap();
     stream.set_read_timeout(Some(WAIT)).unwrap();
     let mut response = Vec::new();
-    let ended = stream.read_to_end(&mut response);
-    assert!(ended.is_ok(), "closed within its ten seconds: {ended:?}");
+    let result = stream.read_to_end(&mut response);
+    assert!(result.is_ok(), "closed within its ten seconds: {result:?}");
     until_metric(&server, r#"nacre_http_connections_closed_total{reason="slow_head"}"#, 1.0);
 }
 
@@ -303,9 +303,9 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
     // All slots are in use until the last connection is rejected.
     let mut last = many.pop().unwrap();
     last.set_read_timeout(Some(WAIT)).unwrap();
-    let ended = last.read(&mut [0]);
-    let refused = |error: &Error| error.kind() == ErrorKind::ConnectionReset;
-    assert!(ended.as_ref().map_or_else(refused, |bytes| *bytes == 0), "{ended:?}");
+    let result = last.read(&mut [0]);
+    let is_reset = |error: &Error| error.kind() == ErrorKind::ConnectionReset;
+    assert!(result.as_ref().map_or_else(is_reset, |bytes| *bytes == 0), "{result:?}");
     drop(many);
     let series = r#"nacre_http_connections_closed_total{reason="limit"}"#;
     until("the page is served again, and counts", || {
@@ -316,7 +316,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
 }
 
 /// More names than the queue of a watch can hold for one client: 4,096 batches of ten.
-const NAMES_BEYOND_DELIVERIES: usize = 42_000;
+const NAMES_OVER_QUEUE_LIMIT: usize = 42_000;
 
 #[test]
 fn watch_queue_overflow_closes_the_client_as_too_slow() {
@@ -332,7 +332,7 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
         });
         body.to_string()
     };
-    let last = caller.call_all("InstanceRequest", NAMES_BEYOND_DELIVERIES, register);
+    let last = caller.call_all("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, register);
     assert_eq!(code(&last), (200, 0));
     let watcher = client(&server);
     // It does not matter whether the response arrives before the connection closes.

@@ -49,9 +49,9 @@ fn point_is_limited_on_grpc_and_http_until_its_rule_is_removed() {
     assert_eq!(query(&client).2, 300);
     write_point_rule(&rules, "ConfigQuery", 0, "intercept");
     until("the rule is read", || query(&client).2 == 503);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     assert_eq!(query(&client), expected_outcome("ConfigQueryResponse", 500, 503, OVER_LIMIT));
-    assert_lasted(begun.elapsed(), Duration::from_secs(1));
+    assert_lasted(started_at.elapsed(), Duration::from_secs(1));
     let rejected = send(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
     assert_eq!((rejected.status, rejected.text()), (503, "tps over limit :0\n"));
     assert_eq!(send(&server, "POST", CONFIGS).status, 200, "another point");
@@ -87,7 +87,7 @@ fn rate_limit_holds_across_all_cores() {
     let share = || {
         // Wait for the next period, so that earlier requests have been counted.
         until("a new second", || wall_clock().subsec_millis() < 100);
-        let (first_second, begun) = (wall_clock().as_secs(), Instant::now());
+        let (first_second, started_at) = (wall_clock().as_secs(), Instant::now());
         let before = metric(&server, passed);
         let end = Duration::from_millis(PERIODS * 1_000 - 300);
         std::thread::scope(|scope| {
@@ -95,7 +95,7 @@ fn rate_limit_holds_across_all_cores() {
             for _ in 0..250 {
                 scope.spawn(|| {
                     let mut http = RawConnection::connect(&server);
-                    while begun.elapsed() < end {
+                    while started_at.elapsed() < end {
                         let status = http.request("POST", CONFIGS).status;
                         assert!(matches!(status, 200 | 503), "{status}");
                     }
@@ -139,8 +139,8 @@ fn connection_over_the_rule_limit_is_closed() {
 
 const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
-/// A rule set by an administrator becomes a rule file: it is validated like one, takes effect at
-/// once, and persists.
+/// A rule set by an administrator becomes a rule file: it is validated like one, takes effect
+/// immediately, and persists.
 #[test]
 fn rules_are_read_and_changed_over_http() {
     let (mut server, rules) = node();
@@ -148,8 +148,9 @@ fn rules_are_read_and_changed_over_http() {
         let response = send(server, method, &format!("{LIMITS}{rest}"));
         (response.status, response.json()["data"].clone())
     };
-    let seen = |server: &Server| send(server, "GET", LIMITS).json()["data"]["nodes"][0].clone();
-    assert_eq!(seen(&server)["rules"], json!([]));
+    let node_state =
+        |server: &Server| send(server, "GET", LIMITS).json()["data"]["nodes"][0].clone();
+    assert_eq!(node_state(&server)["rules"], json!([]));
     for (rest, reason) in [
         ("?pointName=ConfigQuery", "maxCount"),
         ("?pointName=ConfigQuery&maxCount=-1", "maxCount"),
@@ -171,20 +172,20 @@ fn rules_are_read_and_changed_over_http() {
     let get = "/nacos/v1/cs/configs?dataId=absent&group=G";
     assert_eq!(send(&server, "GET", get).status, 503, "in force at once");
     assert_eq!(change(&server, "PUT", "/connections?countLimit=50").0, 200);
-    let shown = seen(&server);
-    let rule = &shown["rules"][0];
+    let state = node_state(&server);
+    let rule = &state["rules"][0];
     assert_eq!(
         (&rule["pointName"], &rule["maxCount"], &rule["period"], &rule["denied"]),
         (&json!("ConfigQuery"), &json!(0), &json!("HOURS"), &json!(1))
     );
-    assert_eq!(shown["connections"]["countLimit"], 50);
+    assert_eq!(state["connections"]["countLimit"], 50);
     server.kill();
     server.start_again();
     assert_eq!(send(&server, "GET", get).status, 503, "kept over a restart");
     assert_eq!(change(&server, "DELETE", "?pointName=ConfigQuery"), (200, all.clone()));
     assert_eq!(change(&server, "DELETE", "/connections"), (200, all));
     assert_eq!(send(&server, "GET", get).status, 404);
-    assert_eq!(seen(&server)["connections"]["countLimit"], -1);
+    assert_eq!(node_state(&server)["connections"]["countLimit"], -1);
 
     let off = Server::start();
     let rejected = send(&off, "PUT", &format!("{LIMITS}{set}"));

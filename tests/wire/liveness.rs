@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 /// The idle time in most tests here; the default is twenty times as long.
 const IDLE_MS: u64 = 1_000;
 /// How long a client may take to respond to the detection request.
-const DETECTION: Duration = Duration::from_secs(5);
-/// The default idle time.
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_IDLE: Duration = Duration::from_secs(20);
 
 fn quick_server() -> Server {
@@ -30,14 +29,14 @@ fn silent_client_is_kept_if_it_responds_to_detection() {
     let server = quick_server();
     let client = client(&server);
     let service = service("kept");
-    let began = Instant::now();
+    let started_at = Instant::now();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let at = wait_for_detection(&client);
     // Not before the idle time is over.
-    assert_lasted(at.duration_since(began), Duration::from_millis(IDLE_MS));
+    assert_lasted(at.duration_since(started_at), Duration::from_millis(IDLE_MS));
     // Each response keeps the client for one more idle period. The loop runs longer than a dead
     // client would survive.
-    while began.elapsed() < DETECTION + Duration::from_secs(3) {
+    while started_at.elapsed() < DETECTION_TIMEOUT + Duration::from_secs(3) {
         wait_for_detection(&client);
     }
     assert_eq!(client.query(&service, "", false).unwrap().hosts.len(), 1);
@@ -56,8 +55,11 @@ fn unresponsive_client_is_removed_with_its_instances() {
     watcher.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let (push, _) = watcher.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
     let after = push.at.duration_since(last);
-    assert!(after >= DETECTION, "it had its time to answer: {after:?}");
-    assert!(after < DEFAULT_IDLE + DETECTION, "the configured idle time applies: {after:?}");
+    assert!(after >= DETECTION_TIMEOUT, "it had its time to answer: {after:?}");
+    assert!(
+        after < DEFAULT_IDLE + DETECTION_TIMEOUT,
+        "the configured idle time applies: {after:?}"
+    );
     dead.wait_closed(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="ejected"}"#, 1.0);
 }
@@ -66,12 +68,12 @@ fn unresponsive_client_is_removed_with_its_instances() {
 fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
     let server = quick_server();
     let service = service("activity");
-    let began = Instant::now();
+    let started_at = Instant::now();
     let (calls, checks) = (client(&server), client(&server));
     checks.set_answer_detection(false);
     checks.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let watcher = client(&server);
-    let (mut last_call, mut pauses) = (began, 0);
+    let (mut last_call, mut pauses) = (started_at, 0);
     // A client that makes calls gets no detection request; one that only sends ServerCheck counts
     // as silent (8).
     until("the silent one is gone", || {
@@ -81,7 +83,7 @@ fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
         let _ = checks.call_raw("ServerCheckRequest", b"{}", &[]);
         watcher.query(&service, "", false).unwrap().hosts.is_empty()
     });
-    assert_lasted(began.elapsed(), DETECTION);
+    assert_lasted(started_at.elapsed(), DETECTION_TIMEOUT);
     let pushes = calls.drain_pushes();
     // The test itself may have been descheduled for an idle time.
     pauses += last_call.elapsed().as_millis() / u128::from(IDLE_MS);
@@ -104,10 +106,10 @@ fn detection_starts_after_twenty_seconds_by_default() {
 #[test]
 fn a_connection_without_setup_is_closed_after_twenty_seconds() {
     let server = shared_server();
-    let began = Instant::now();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    let started_at = Instant::now();
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     peer.expect_goaway(WAIT).unwrap();
-    assert!(began.elapsed() >= Duration::from_secs(19), "{:?}", began.elapsed());
+    assert!(started_at.elapsed() >= Duration::from_secs(19), "{:?}", started_at.elapsed());
     peer.expect_close(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="never_set_up"}"#, 1.0);
 }
@@ -123,6 +125,6 @@ fn frozen_client_that_resumes_in_time_keeps_its_instances() {
     until_metric(&server, "nacre_client_detections_total", 2.0);
     frozen.resume_reading();
     frozen.health_check().unwrap();
-    let gone = watcher.wait_service(DETECTION, |info| info.hosts.is_empty());
-    assert!(gone.is_err(), "nothing was pushed as gone: {gone:?}");
+    let removal = watcher.wait_service(DETECTION_TIMEOUT, |info| info.hosts.is_empty());
+    assert!(removal.is_err(), "nothing was pushed as gone: {removal:?}");
 }

@@ -2,7 +2,7 @@
 
 use crate::wire::memory::{TWO_SHARDS, service_in};
 use crate::wire::support::*;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, ServiceName, instance};
 use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
 use nacre_testkit::auth_checks::{Node, call};
@@ -106,25 +106,25 @@ fn other_tenants_do_not_displace_problems_or_search_results() {
         node.admin_ok("POST", &format!("/v3/admin/core/namespace?{query}"));
     }
     for number in 0..1_100 {
-        let place = if number % 2 == 0 { ("n000", "a") } else { ("n200", "a") };
-        register_unhealthy(&client, &node.admin, place, &format!("pay-{number:04}"));
+        let scope = if number % 2 == 0 { ("n000", "a") } else { ("n200", "a") };
+        register_unhealthy(&client, &node.admin, scope, &format!("pay-{number:04}"));
     }
     register_unhealthy(&client, &node.admin, ("n200", "z"), "payments");
     let token = node.user("bob", "n200:z:*", "r");
     let get =
         |target: &str, token| node.send("GET", &format!("/v3/console/{target}"), token).data();
 
-    let own = get("nacre/troubles?namespaceId=n200", &token);
-    assert_eq!((&own["count"], &own["elsewhere"]), (&json!(1), &json!({})));
+    let visible = get("nacre/troubles?namespaceId=n200", &token);
+    assert_eq!((&visible["count"], &visible["elsewhere"]), (&json!(1), &json!({})));
     let all = get("nacre/troubles?namespaceId=n200", &node.admin);
     assert_eq!((&all["count"], &all["elsewhere"]), (&json!(551), &json!({"n000": 550})));
     assert_eq!(all["rows"].as_array().map(Vec::len), Some(100));
 
-    let own = get("nacre/find?text=pay&pageSize=5", &token);
-    assert_eq!(own["services"][0]["serviceName"], "payments");
-    assert_eq!(own["servicesTruncated"], false);
+    let visible = get("nacre/find?text=pay&pageSize=5", &token);
+    assert_eq!(visible["services"][0]["serviceName"], "payments");
+    assert_eq!(visible["servicesTruncated"], false);
     assert_eq!(get("nacre/find?text=pay&pageSize=5", &node.admin)["servicesTruncated"], true);
-    assert_eq!(get("nacre/find?text=payments", &node.admin)["services"], own["services"]);
+    assert_eq!(get("nacre/find?text=payments", &node.admin)["services"], visible["services"]);
 
     let page = "ns/service/list?namespaceId=n200&ignoreEmptyService=true&pageSize=100&pageNo=6";
     let page = get(page, &node.admin);
@@ -180,8 +180,8 @@ fn an_event_filter_with_too_many_namespaces_is_rejected() {
     let (server, path) = (Server::start(), "/nacre.events.v1.EventService/WatchEvents");
     let watch = |count: usize| {
         let namespaces = (0..count).map(|number| number.to_string()).collect();
-        let mut events: Messages<WatchEventsResponse> =
-            Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        let mut events: GrpcStream<WatchEventsResponse> =
+            GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
         events.send(&WatchEventsRequest { namespaces, ..Default::default() }).unwrap();
         events.response(WAIT).unwrap().map(drop)
     };

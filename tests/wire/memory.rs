@@ -57,9 +57,9 @@ pub fn fill_with_instances(client: &Client) -> usize {
     let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
     for count in 0..1_000 {
         let service = service_in("large", format!("s{count}"));
-        match client.batch(&service, &batch) {
+        match client.batch_register(&service, &batch) {
             Ok(()) => drop(client.call_raw("ServiceQueryRequest", &query_body(&service), &[])),
-            Err(ClientError::Refused { error_code: 503, message, .. }) => {
+            Err(ClientError::Rejected { error_code: 503, message, .. }) => {
                 assert!(message.contains(EXHAUSTED), "{message}");
                 return count;
             }
@@ -86,14 +86,15 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     assert!((60..135).contains(&stored), "{stored} configs of 1 MB");
     let flooder = client(&server);
     fill_with_instances(&flooder);
-    let is_over = AtomicBool::new(false);
+    let should_stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let (server, is_over, content) = (&server, &is_over, &content);
+        let (server, should_stop, content) = (&server, &should_stop, &content);
         scope.spawn(move || {
             let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
-            for round in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+            for round in (0..).take_while(|_| !should_stop.load(Ordering::Relaxed)) {
                 publish(server, "large", &format!("loop{round}"), content);
-                let _ = flooder.batch(&service_in("large", format!("loop{round}")), &batch);
+                let _ =
+                    flooder.batch_register(&service_in("large", format!("loop{round}")), &batch);
             }
         });
         let other_tenant = scope.spawn(move || {
@@ -109,7 +110,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
             }
         });
         let served = other_tenant.join();
-        is_over.store(true, Ordering::Relaxed);
+        should_stop.store(true, Ordering::Relaxed);
         served.expect("the other tenant is served");
     });
     assert!(metric(&server, r#"nacre_memory_rejected_total{kind="state"}"#) >= 2.0);
@@ -133,11 +134,11 @@ fn instances_and_their_lists_stay_within_the_limit() {
     assert!(batches >= 100, "{batches} batches of 1,000 instances");
     // Repeating a registration adds nothing, and a deregistration makes room.
     let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
-    client.batch(&service_in("large", "s0"), &batch).unwrap();
+    client.batch_register(&service_in("large", "s0"), &batch).unwrap();
     for number in 0..batches / 2 {
         client.deregister(&service_in("large", format!("s{number}")), &batch[0]).unwrap();
     }
-    until("there is room", || client.batch(&service_in("large", "new"), &batch).is_ok());
+    until("there is room", || client.batch_register(&service_in("large", "new"), &batch).is_ok());
 }
 
 #[test]
@@ -148,7 +149,7 @@ fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
     let client = client(&server);
     let remove = |number| {
         let body = json!({"dataId": format!("e{number}"), "group": "g", "tenant": "large"});
-        client.call_later("ConfigRemoveRequest", body.to_string().as_bytes()).unwrap()
+        client.start_call("ConfigRemoveRequest", body.to_string().as_bytes()).unwrap()
     };
     until("all are deleted", || {
         let calls: Vec<_> = (0..escaped).map(remove).collect();

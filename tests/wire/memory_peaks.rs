@@ -8,16 +8,19 @@ use crate::wire::memory::{
 };
 use crate::wire::support::*;
 use nacre_client::instance;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_proto::typed::config::{GetConfigRequest, GetConfigResponse, Key};
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 use serde_json::json;
 use std::net::TcpListener;
 
-fn call<R: nacre_proto::standard::Message + Default>(server: &Server, method: &str) -> Messages<R> {
+fn call<R: nacre_proto::standard::Message + Default>(
+    server: &Server,
+    method: &str,
+) -> GrpcStream<R> {
     let path = format!("/nacre.config.v1.ConfigService/{method}");
-    let mut call = Messages::open(server.grpc_address(), &path, &[], WAIT).unwrap();
+    let mut call = GrpcStream::open(server.grpc_address(), &path, &[], WAIT).unwrap();
     let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: "c".into() });
     call.send(&GetConfigRequest { key }).unwrap();
     call
@@ -45,9 +48,9 @@ fn typed_readers_of_a_large_config_fit_in_memory() {
     let server = limited_server();
     let content = format!("\n{}", "y".repeat(5 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
-    let mut readers: Vec<Messages<GetConfigResponse>> =
+    let mut readers: Vec<GrpcStream<GetConfigResponse>> =
         (0..60).map(|_| call(&server, "GetConfig")).collect();
-    readers.iter_mut().for_each(|reader| reader.end().unwrap());
+    readers.iter_mut().for_each(|reader| reader.half_close().unwrap());
     assert_eq!(publish(&server, "b", "c", "x").status, 200);
     std::thread::scope(|scope| {
         for mut reader in readers {
@@ -69,7 +72,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
     let before = metric(&server, rejected);
     let mut reader = call::<GetConfigResponse>(&server, "GetConfig");
-    reader.end().unwrap();
+    reader.half_close().unwrap();
     let status = reader.status(WAIT).unwrap();
     assert!(status.starts_with("14 not enough memory"), "{status}");
     assert!(metric(&server, rejected) > before);
@@ -94,7 +97,7 @@ fn pushes_with_a_filter_per_subscriber_fit_in_memory() {
         let metadata = [("m", &*fill.repeat(500))];
         let batch: Vec<_> =
             (1..=2_000).map(|port| instance("127.0.0.1", port, &metadata)).collect();
-        provider.batch(&service, &batch).unwrap();
+        provider.batch_register(&service, &batch).unwrap();
     };
     register("x");
     let subscribers: Vec<_> = (0..200).map(|_| client(&server)).collect();
@@ -123,7 +126,7 @@ fn the_history_of_deleted_configs_leaves_room_for_other_namespaces() {
         let call = |number| {
             let name = format!("{long}{long}{round}-{number}");
             let body = json!({"tenant": "a", "group": long, "dataId": name, "content": "x"});
-            client.call_later(kind, body.to_string().as_bytes()).unwrap()
+            client.start_call(kind, body.to_string().as_bytes()).unwrap()
         };
         let calls: Vec<_> = (0..50).map(call).collect();
         calls.iter().filter(|it| outcome(&it.recv().unwrap().unwrap()).2 != 0).count() == 0

@@ -17,24 +17,24 @@ const TRIES: usize = 5;
 #[test]
 fn a_subscriber_is_pushed_within_700_ms_of_a_register() {
     let server = shared_server();
-    let mut after = Vec::new();
+    let mut latencies = Vec::new();
     for number in 0..TRIES {
         let service = service(&format!("naming-register-{number}"));
         let (publisher, subscriber) = (client(&server), client(&server));
         assert!(subscriber.subscribe(&service, "").unwrap().hosts.is_empty());
-        let began = Instant::now();
+        let started_at = Instant::now();
         publisher.register(&service, &instance("10.0.0.1", 8080, &[("zone", "a")])).unwrap();
         let (push, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
-        after.push(push.at.duration_since(began));
+        latencies.push(push.at.duration_since(started_at));
         assert_eq!(addresses(&info), ["10.0.0.1:8080"]);
         assert!(push.request_id.is_some(), "a push wants an answer");
-        assert_push_shape(&info, &service);
+        assert_push_format(&info, &service);
     }
-    assert!(after.iter().min().unwrap() <= &PUSH_MAX, "{after:?}");
+    assert!(latencies.iter().min().unwrap() <= &PUSH_MAX, "{latencies:?}");
 }
 
-/// `naming.md` 4.4 and `grpc-protocol.md` 12, item 8.
-fn assert_push_shape(info: &ServiceInfo, service: &ServiceName) {
+/// Checks the push format of `naming.md` 4.4 and `grpc-protocol.md` 12, item 8.
+fn assert_push_format(info: &ServiceInfo, service: &ServiceName) {
     assert_eq!((info.name.as_str(), info.group_name.as_str()), (&*service.name, "DEFAULT_GROUP"));
     assert_eq!((info.cache_millis, info.checksum.as_str()), (10_000, ""));
     assert!(info.last_ref_time > 1_600_000_000_000 && info.valid && !info.all_ips);
@@ -53,23 +53,23 @@ fn assert_push_shape(info: &ServiceInfo, service: &ServiceName) {
 fn disconnect_is_pushed_within_700_ms() {
     let server = shared_server();
     // Java half-closes and sends GOAWAY, Go only sends FIN.
-    for (way, leave) in
+    for (style, disconnect) in
         [("java", close_gracefully as fn(Client)), ("go", drop), ("crash", Client::kill)]
     {
-        let after: Vec<_> = (0..TRIES)
+        let latencies: Vec<_> = (0..TRIES)
             .map(|number| {
-                let service = service(&format!("naming-leave-{way}-{number}"));
+                let service = service(&format!("naming-leave-{style}-{number}"));
                 let (publisher, subscriber) = (client(&server), client(&server));
                 publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
                 assert_eq!(subscriber.subscribe(&service, "").unwrap().hosts.len(), 1);
                 subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-                let began = Instant::now();
-                leave(publisher);
+                let started_at = Instant::now();
+                disconnect(publisher);
                 let (push, _) = subscriber.wait_service(WAIT, |i| i.hosts.is_empty()).unwrap();
-                push.at.duration_since(began)
+                push.at.duration_since(started_at)
             })
             .collect();
-        assert!(after.iter().min().unwrap() <= &PUSH_MAX, "{way}: {after:?}");
+        assert!(latencies.iter().min().unwrap() <= &PUSH_MAX, "{style}: {latencies:?}");
     }
 }
 
@@ -92,14 +92,14 @@ fn the_second_register_of_a_connection_replaces_the_first() {
 }
 
 #[test]
-fn a_batch_of_three_is_found_and_a_second_of_two_replaces_it() {
+fn second_batch_replaces_the_first() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-batch");
     let batch: Vec<_> = (1..=3).map(|n| instance(&format!("10.0.0.{n}"), n, &[])).collect();
-    client.batch(&service, &batch).unwrap();
+    client.batch_register(&service, &batch).unwrap();
     assert_eq!(query_addresses(&client, &service), ["10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:3"]);
-    client.batch(&service, &batch[1..]).unwrap();
+    client.batch_register(&service, &batch[1..]).unwrap();
     assert_eq!(query_addresses(&client, &service), ["10.0.0.2:2", "10.0.0.3:3"]);
     // A single register replaces the whole batch: a client has one publication in each service.
     client.register(&service, &instance("10.0.0.9", 9, &[])).unwrap();
@@ -142,7 +142,7 @@ fn queries_filter_by_cluster_health_and_enabled() {
     all[1].cluster_name = Some("blue".into());
     all[2].healthy = false;
     all[3].enabled = false;
-    client.batch(&service, &all).unwrap();
+    client.batch_register(&service, &all).unwrap();
     let ports_of = |clusters: &str, healthy_only| {
         let info = client.query(&service, clusters, healthy_only).unwrap();
         assert!(!info.reach_protection_threshold, "no protection without metadata (5.2)");
@@ -241,7 +241,7 @@ fn cluster_names_with_underscore_and_short_timeouts_return_400() {
     }
     assert!(query_addresses(&client, &service).is_empty());
     // A batch runs none of these checks (9.5).
-    client.batch(&service, &[odd]).unwrap();
+    client.batch_register(&service, &[odd]).unwrap();
     assert_eq!(query_addresses(&client, &service).len(), 1);
 }
 
@@ -258,11 +258,11 @@ fn empty_service_expires_even_with_subscribers() {
     publisher.register(&kept, &instance("10.0.0.1", 1, &[])).unwrap();
     publisher.register(&emptied, &instance("10.0.0.1", 1, &[])).unwrap();
     subscriber.subscribe(&emptied, "").unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     publisher.deregister(&emptied, &instance("10.0.0.1", 1, &[])).unwrap();
     let listed = || subscriber.list("public", "DEFAULT_GROUP", 1, 10).unwrap().1;
     until("the empty service is gone", || listed() == ["kept"]);
-    assert_lasted(began.elapsed(), Duration::from_secs(2));
+    assert_lasted(started_at.elapsed(), Duration::from_secs(2));
     // The service returns with its next publisher, and the subscriber still gets pushes.
     publisher.register(&emptied, &instance("10.0.0.2", 2, &[])).unwrap();
     subscriber.wait_service(WAIT, |info| addresses(info) == ["10.0.0.2:2"]).unwrap();

@@ -13,7 +13,6 @@ fn data(server: &Server, path: &str) -> Value {
     response["data"].take()
 }
 
-/// A request with a JSON body.
 fn send(server: &Server, method: &str, path: &str, body: &Value) -> Response {
     let lines = "content-type: application/json\r\n";
     send_with(server, method, path, lines, body.to_string().as_bytes())
@@ -25,10 +24,14 @@ fn servers_and_leader_are_reported_as_in_1_x() {
     let server = shared_server();
     for path in ["operator/servers", "operator/servers?healthy=true", "ops/servers"] {
         let body = send_ok(&server, "GET", &format!("/nacos/v1/ns/{path}")).json();
-        let own = &body["servers"][0];
-        assert_eq!((&own["ip"], &own["alive"]), (&json!("127.0.0.1"), &json!(true)), "{path}");
-        assert_eq!(own["servePort"], server.http_port(), "{path}");
-        assert_eq!((&own["key"], &own["state"]), (&json!(server.address()), &json!("UP")));
+        let member = &body["servers"][0];
+        assert_eq!(
+            (&member["ip"], &member["alive"]),
+            (&json!("127.0.0.1"), &json!(true)),
+            "{path}"
+        );
+        assert_eq!(member["servePort"], server.http_port(), "{path}");
+        assert_eq!((&member["key"], &member["state"]), (&json!(server.address()), &json!("UP")));
     }
     let body = send_ok(&server, "GET", "/nacos/v1/ns/raft/leader").json();
     let leader: Value = serde_json::from_str(body["leader"].as_str().expect("a text")).unwrap();
@@ -38,10 +41,10 @@ fn servers_and_leader_are_reported_as_in_1_x() {
 #[test]
 fn standalone_node_is_a_cluster_of_one() {
     let server = shared_server();
-    let own = data(&server, "/nacos/v3/admin/core/cluster/node/self");
-    assert_eq!((&own["address"], &own["state"]), (&json!(server.address()), &json!("UP")));
-    assert_eq!((&own["ip"], &own["port"]), (&json!("127.0.0.1"), &json!(server.http_port())));
-    let groups = &own["extendInfo"]["raftMetaData"]["metaDataMap"];
+    let member = data(&server, "/nacos/v3/admin/core/cluster/node/self");
+    assert_eq!((&member["address"], &member["state"]), (&json!(server.address()), &json!("UP")));
+    assert_eq!((&member["ip"], &member["port"]), (&json!("127.0.0.1"), &json!(server.http_port())));
+    let groups = &member["extendInfo"]["raftMetaData"]["metaDataMap"];
     let raft = format!("127.0.0.1:{}", server.http_port() - 1_000);
     assert_eq!(groups["naming_service_metadata"]["leader"], json!(raft));
     for path in [
@@ -49,7 +52,7 @@ fn standalone_node_is_a_cluster_of_one() {
         "/nacos/v3/admin/core/cluster/node/list?address=127.0.0.1&state=up",
         "/v3/console/core/cluster/nodes?keyword=127.",
     ] {
-        assert_eq!(data(&server, path), json!([own]), "{path}");
+        assert_eq!(data(&server, path), json!([member]), "{path}");
     }
     for path in ["?address=10.", "?state=DOWN"] {
         let path = format!("/nacos/v3/admin/core/cluster/node/list{path}");
@@ -58,11 +61,11 @@ fn standalone_node_is_a_cluster_of_one() {
     let wrong = http::send(&server, "GET", "/nacos/v3/admin/core/cluster/node/list?state=fine");
     assert_eq!((wrong.status, &wrong.json()["code"]), (400, &json!(23_000)));
     let v1 = |path: &str| send_ok(&server, "GET", &format!("/nacos/v1/core/cluster/{path}")).json();
-    let told = |data: Value| json!({"code": 200, "message": null, "data": data});
-    assert_eq!(v1("self"), told(own.clone()));
-    assert_eq!(v1("nodes?keyword=127"), told(json!([own])));
-    assert_eq!(v1("simple/nodes"), told(json!([server.address()])));
-    assert_eq!(v1("health"), told(json!("UP")));
+    let envelope = |data: Value| json!({"code": 200, "message": null, "data": data});
+    assert_eq!(v1("self"), envelope(member.clone()));
+    assert_eq!(v1("nodes?keyword=127"), envelope(json!([member])));
+    assert_eq!(v1("simple/nodes"), envelope(json!([server.address()])));
+    assert_eq!(v1("health"), envelope(json!("UP")));
     assert_eq!(data(&server, "/nacos/v2/core/cluster/node/self/health"), json!("UP"));
     let leave = send_ok(&server, "POST", "/nacos/v1/core/cluster/server/leave").json();
     assert_eq!(
@@ -73,8 +76,8 @@ fn standalone_node_is_a_cluster_of_one() {
     assert_eq!(leave["code"], 405);
     assert_eq!(http::send(&server, "POST", "/nacos/v1/core/cluster/report").status, 410);
     for api in ["/nacos/v2/core", "/nacos/v3/admin/core"] {
-        let told = send(&server, "PUT", &format!("{api}/cluster/node/list"), &json!([own]));
-        assert_eq!((told.status, &told.json()["data"]), (200, &json!(true)));
+        let envelope = send(&server, "PUT", &format!("{api}/cluster/node/list"), &json!([member]));
+        assert_eq!((envelope.status, &envelope.json()["data"]), (200, &json!(true)));
         for body in [json!([]), json!({}), json!("x")] {
             let rejected = send(&server, "PUT", &format!("{api}/cluster/node/list"), &body);
             assert_eq!(
@@ -169,20 +172,20 @@ fn log_levels_can_be_changed_per_target() {
     send_ok(&server, "PUT", "/nacos/v1/cs/ops/log?logName=nacre::switches&logLevel=INFO");
     send_ok(&server, "PUT", switch);
     until("the switch is in the log", || log().contains("distroThreshold"));
-    for (method, path, answer) in [
+    for (method, path, expected) in [
         ("PUT", "/nacos/v1/ns/operator/log?logName=naming-push&logLevel=DEBUG", "ok"),
         ("PUT", "/nacos/v1/core/ops/log?logName=core-raft&logLevel=warn", "200"),
         ("PUT", "/nacos/v3/admin/ns/ops/log?logName=naming-raft&logLevel=WARN", ""),
         ("PUT", "/nacos/v3/admin/cs/ops/log?logName=config-dump&logLevel=WARN", ""),
     ] {
         let got = send_ok(&server, method, path);
-        assert!(answer.is_empty() || got.text() == answer, "{path}: {}", got.text());
+        assert!(expected.is_empty() || got.text() == expected, "{path}: {}", got.text());
     }
     for api in ["/nacos/v2/core/ops/log", "/nacos/v3/admin/core/ops/log"] {
         let body = json!({"logName": "core-auth", "logLevel": "WARN"});
-        let answer = send(&server, "PUT", api, &body);
+        let expected = send(&server, "PUT", api, &body);
         let code = if api.contains("/v2/") { 200 } else { 0 };
-        assert_eq!((answer.status, &answer.json()["code"]), (200, &json!(code)), "{api}");
+        assert_eq!((expected.status, &expected.json()["code"]), (200, &json!(code)), "{api}");
         assert_eq!(send(&server, "PUT", api, &json!([])).status, 400);
         assert_eq!(send(&server, "PUT", api, &json!({"logName": "core-auth"})).status, 400);
     }
@@ -205,9 +208,9 @@ fn push_counters_can_be_reset() {
     let state = "/nacos/v1/ns/operator/push/state";
     let get = |query: &str| send_ok(&server, "GET", &format!("{state}{query}")).json();
     until("pushes are counted", || get("")["total"].as_u64().is_some_and(|total| total > 0));
-    let shown = get("?detail=true");
-    assert_eq!((&shown["ratio"], &shown["reset"]), (&json!(1.0), &json!(false)));
-    assert!(shown["detail"]["maxPushCost"].is_i64(), "{shown}");
+    let counters = get("?detail=true");
+    assert_eq!((&counters["ratio"], &counters["reset"]), (&json!(1.0), &json!(false)));
+    assert!(counters["detail"]["maxPushCost"].is_i64(), "{counters}");
     until("nothing is under way", || {
         let before = get("");
         let after = get("?reset=true");
@@ -300,8 +303,8 @@ fn console_api_manages_services_and_instances() {
         "POST",
         &format!("/nacos/v1/ns/instance?{name}&ip=10.0.6.1&port=80&ephemeral=false"),
     );
-    let shown = data(&server, &format!("/v3/console/ns/service?{name}"));
-    assert_eq!(shown["protectThreshold"], 0.5);
+    let detail = data(&server, &format!("/v3/console/ns/service?{name}"));
+    assert_eq!(detail["protectThreshold"], 0.5);
     let path = format!("/v3/console/ns/instance?{name}&ip=10.0.6.1&port=80&weight=3&enabled=false");
     send_ok(&server, "PUT", &path);
     for method in ["GET", "POST"] {
@@ -351,9 +354,9 @@ fn history_detail_shows_old_and_new_content() {
     let page = data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
     let newest = page["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "what is there now");
-    let gone =
+    let missing =
         http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{name}&nid=999999999"));
-    assert_eq!((gone.status, &gone.json()["data"]), (200, &Value::Null));
+    assert_eq!((missing.status, &missing.json()["data"]), (200, &Value::Null));
     assert_eq!(
         http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{name}")).status,
         400

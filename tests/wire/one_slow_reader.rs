@@ -34,10 +34,10 @@ fn one_paused_subscriber_does_not_affect_the_others() {
             let instance = instance("10.0.0.1", port, &[("p", &padding)]);
             publisher.register(&service, &instance).unwrap();
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         wait_for_port(subscribers, last);
         let growth = server.anonymous_bytes().saturating_sub(before);
-        println!("{SUBSCRIBERS}: {:?} after the last change, {growth} bytes", began.elapsed());
+        println!("{SUBSCRIBERS}: {:?} after the last change, {growth} bytes", started_at.elapsed());
         growth
     };
     round(1, &all);

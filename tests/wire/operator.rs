@@ -16,8 +16,8 @@ use std::path::Path;
 fn publish(server: &Server, data_id: &str, content: &str) {
     let client = client_as(server, Profile::module("config"));
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
-    let done = call(&client, "ConfigPublishRequest", &body).json().expect("JSON");
-    assert_eq!(done["resultCode"], 200, "{done}");
+    let response = call(&client, "ConfigPublishRequest", &body).json().expect("JSON");
+    assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn status(data: &Path) -> Value {
@@ -44,12 +44,12 @@ fn running_node_reports_its_state() {
         &json!({"listen": true, "configListenContexts": contexts}),
     );
     until("the directory has heard of it", || status(&data)["services"] == 1);
-    let seen = status(&data);
-    assert_eq!(seen["state"], "up");
-    assert_eq!((&seen["instances"], &seen["subscriptions"]), (&json!(1), &json!(1)));
-    assert_eq!((&seen["configs"], &seen["listeners"]), (&json!(1), &json!(1)));
-    assert_eq!((&seen["store"]["role"], &seen["store"]["lag"]), (&json!("leader"), &json!(0)));
-    assert_eq!(seen["pid"], server.pid());
+    let report = status(&data);
+    assert_eq!(report["state"], "up");
+    assert_eq!((&report["instances"], &report["subscriptions"]), (&json!(1), &json!(1)));
+    assert_eq!((&report["configs"], &report["listeners"]), (&json!(1), &json!(1)));
+    assert_eq!((&report["store"]["role"], &report["store"]["lag"]), (&json!("leader"), &json!(0)));
+    assert_eq!(report["pid"], server.pid());
     let text = tool(&data, &["status"]).expect_ok();
     for part in ["nacre ", "up", "1 subscription,", "leader of term", "all limits are below"] {
         assert!(text.contains(part), "{part}: {text}");
@@ -66,9 +66,9 @@ fn running_node_reports_its_state() {
     assert!(text.starts_with("NAMESPACE  GROUP"), "{text}");
 
     let id = subscriber.connection_id().expect("an id").to_owned();
-    let found = rows(&data, "clients", &["--name", &id]);
-    assert_eq!((found.len(), &found[0]["subscribes"]), (1, &json!(1)), "{found:?}");
-    assert_eq!(found[0]["module"], "naming");
+    let clients = rows(&data, "clients", &["--name", &id]);
+    assert_eq!((clients.len(), &clients[0]["subscribes"]), (1, &json!(1)), "{clients:?}");
+    assert_eq!(clients[0]["module"], "naming");
     let configs = rows(&data, "configs", &[]);
     assert_eq!((&configs[0]["data_id"], &configs[0]["bytes"]), (&json!("app.yaml"), &json!(4)));
     assert_eq!(configs[0]["listeners"], 1);
@@ -83,14 +83,14 @@ fn persistent_instances_count_like_others() {
     let data = data(&server);
     for (port, ephemeral) in [(80, "false"), (81, "false"), (82, "true")] {
         let service = if ephemeral == "true" { "beating" } else { "kept" };
-        let what = format!("serviceName={service}&ip=10.0.0.1&port={port}&ephemeral={ephemeral}");
-        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
+        let query = format!("serviceName={service}&ip=10.0.0.1&port={port}&ephemeral={ephemeral}");
+        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
     }
-    let seen = status(&data);
-    assert_eq!((&seen["instances"], &seen["persistent"]), (&json!(3), &json!(2)), "{seen}");
-    let of_cores = seen["cores"].as_array().expect("cores").iter();
-    let sum: u64 = of_cores.map(|core| core["instances"].as_u64().expect("a number")).sum();
-    assert_eq!(sum, 3, "{seen}");
+    let report = status(&data);
+    assert_eq!((&report["instances"], &report["persistent"]), (&json!(3), &json!(2)), "{report}");
+    let cores = report["cores"].as_array().expect("cores").iter();
+    let sum: u64 = cores.map(|core| core["instances"].as_u64().expect("a number")).sum();
+    assert_eq!(sum, 3, "{report}");
     let text = tool(&data, &["status"]).expect_ok();
     assert!(text.contains("3 instances (2 persistent, 1 with heartbeats)"), "{text}");
     let kept = rows(&data, "services", &["--name", "kept"]);
@@ -255,27 +255,27 @@ fn trace_shows_pushes_and_acknowledgements() {
         subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).expect("told");
     }
     let trace = ["trace", "service", "traced", "--json"];
-    let subscriber_row = |id: &str, seen: &Value| {
-        let all = seen["told"].as_array().expect("subscribers").clone();
+    let subscriber_row = |id: &str, report: &Value| {
+        let all = report["told"].as_array().expect("subscribers").clone();
         all.into_iter().find(|one| one["id"] == id).expect("the subscriber")
     };
     let (good_id, silent_id) = (good.connection_id().unwrap(), silent.connection_id().unwrap());
-    let mut seen = Value::Null;
+    let mut report = Value::Null;
     until("the acknowledgement is seen", || {
-        seen = tool(&data, &trace).json();
-        subscriber_row(good_id, &seen)["state"] == "settled"
+        report = tool(&data, &trace).json();
+        subscriber_row(good_id, &report)["state"] == "settled"
     });
-    assert_eq!((&seen["subscribers"], &seen["instances"]), (&json!(2), &json!(1)), "{seen}");
-    let one = subscriber_row(good_id, &seen);
-    assert_eq!(one["revision"], seen["revision"], "it has the latest");
+    assert_eq!((&report["subscribers"], &report["instances"]), (&json!(2), &json!(1)), "{report}");
+    let one = subscriber_row(good_id, &report);
+    assert_eq!(one["revision"], report["revision"], "it has the latest");
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
-    let other = subscriber_row(silent_id, &seen);
+    let other = subscriber_row(silent_id, &report);
     // If this was slow, its push has failed in the meantime.
     let is_open = other["state"] == "waiting" || other["state"] == "repeats";
     assert!(is_open, "{other}");
-    let tellings = other["tellings"].as_array().expect("tellings");
-    assert!(tellings.iter().all(|telling| telling["outcome"] != "acknowledged"), "{other}");
+    let deliveries = other["tellings"].as_array().expect("tellings");
+    assert!(deliveries.iter().all(|delivery| delivery["outcome"] != "acknowledged"), "{other}");
     let text = tool(&data, &["trace", "service", "traced"]).expect_ok();
     assert!(text.contains("has the latest"), "{text}");
     assert!(text.contains(", acknowledged after"), "{text}");
@@ -300,9 +300,9 @@ fn trace_shows_config_listeners_and_their_md5() {
     listener.next_push(WAIT).expect("told of the change");
     let trace = ["trace", "config", "traced.yaml", "--group", "G", "--json"];
     until("the listener's acknowledgement", || {
-        let seen = tool(&data, &trace).json();
-        let tellings = &seen["told"][0]["tellings"];
-        tellings[0]["outcome"] == "acknowledged" && seen["told"][0]["md5"] != seen["md5"]
+        let report = tool(&data, &trace).json();
+        let deliveries = &report["told"][0]["tellings"];
+        deliveries[0]["outcome"] == "acknowledged" && report["told"][0]["md5"] != report["md5"]
     });
     // A 1.x client that waits for the next change with a long poll.
     let probe = "Listening-Configs=traced.yaml%02G%02c81e728d9d4c2f636f067f89cc14862c%01";
@@ -311,8 +311,8 @@ fn trace_shows_config_listeners_and_their_md5() {
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{probe}",
         probe.len()
     );
-    let mut waiting = RawConnection::connect(&server);
-    waiting.send(head.as_bytes());
+    let mut poll = RawConnection::connect(&server);
+    poll.send(head.as_bytes());
     until("the long poll is held", || tool(&data, &trace).json()["long_polls"] == 1);
     assert_eq!(rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
     tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
@@ -345,7 +345,6 @@ const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
     (&["verify"], "", [(2, "not found"), (2, "neither"), WRONG, (0, "fine")]),
 ];
 
-/// Checks the exit code and part of the message of each command on each kind of directory.
 #[test]
 fn commands_handle_every_kind_of_directory() {
     let (missing, empty, damaged) = (scratch("missing"), scratch("empty"), scratch("damaged"));
@@ -354,10 +353,10 @@ fn commands_handle_every_kind_of_directory() {
     publish(&server, "kept", "content");
     let stopped = data(&server);
     assert!(server.terminate().success());
-    let broken = damaged.path().join("raft");
-    fs::create_dir_all(&broken).expect("a folder");
-    fs::write(broken.join("log.wal"), "noise").expect("a file");
-    fs::copy(stopped.join("raft/state.redb"), broken.join("state.redb")).expect("a copy");
+    let raft_dir = damaged.path().join("raft");
+    fs::create_dir_all(&raft_dir).expect("a folder");
+    fs::write(raft_dir.join("log.wal"), "noise").expect("a file");
+    fs::copy(stopped.join("raft/state.redb"), raft_dir.join("state.redb")).expect("a copy");
     let directories = [missing.as_path(), empty.path(), damaged.path(), &stopped];
     for (arguments, input, expected) in COMMANDS {
         for (directory, (exit, part)) in directories.iter().zip(expected) {
@@ -373,11 +372,11 @@ fn commands_handle_every_kind_of_directory() {
     }
     assert!(!missing.exists(), "looking makes nothing");
     // Another process has locked the directory, and nothing listens on the socket.
-    let held = nacre::startup::data::DataDirectory::open(&stopped).expect("held");
+    let lock = nacre::startup::data::DataDirectory::open(&stopped).expect("held");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
         tool(&stopped, arguments).assert_exit(2, "in use by process");
     }
-    drop(held);
+    drop(lock);
     tool(&stopped, &["user", "add"]).assert_exit(2, "NAME");
     tool(&stopped, &["inspect", "everything"]).assert_exit(2, "everything");
     assert!(tool(&stopped, &["--help"]).expect_ok().contains("Exit codes of the tools"));

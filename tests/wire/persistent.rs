@@ -49,8 +49,8 @@ fn instances_survive_a_disconnect_and_a_restart() {
     assert!(found.last_ref_time > info.last_ref_time, "or listeners stay silent (15)");
     assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
     assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
-    let left = client.query(&name, "", false).unwrap();
-    assert_eq!(addresses(&left), ["10.0.0.2:80"]);
+    let remaining = client.query(&name, "", false).unwrap();
+    assert_eq!(addresses(&remaining), ["10.0.0.2:80"]);
 }
 
 #[test]

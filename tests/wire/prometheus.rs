@@ -120,7 +120,7 @@ fn with_console(more: &[&str]) -> (Server, u16) {
     (Server::start_with(&[&merged[..], &["-D", &key], more].concat()), port)
 }
 
-fn status_of(port: u16, path: &str) -> u16 {
+fn get_status(port: u16, path: &str) -> u16 {
     send(port, "GET", path).status
 }
 
@@ -140,19 +140,19 @@ fn console_has_its_own_port() {
         ("/nacos/v3/console/server/state", 404),
         ("/prometheus", 404),
     ] {
-        assert_eq!(status_of(port, path), status, "{path}");
+        assert_eq!(get_status(port, path), status, "{path}");
     }
     let response = send(port, "GET", "/v3/console/server/state");
     let policy = response.header("content-security-policy").unwrap_or_default();
     assert!(policy.starts_with("script-src 'self'"), "{response:?}");
     // The HTTP port serves the same paths, below its own context path and without one.
     let main = server.http_port();
-    assert_eq!(status_of(main, "/nacos/v3/console/server/state"), 200);
-    assert_eq!(status_of(main, "/v3/console/server/state"), 200);
+    assert_eq!(get_status(main, "/nacos/v3/console/server/state"), 200);
+    assert_eq!(get_status(main, "/v3/console/server/state"), 200);
     // The port can be bound again after a kill and after a stop.
     server.kill();
     server.start_again();
-    assert_eq!(status_of(port, "/v3/console/server/state"), 200);
+    assert_eq!(get_status(port, "/v3/console/server/state"), 200);
     assert!(server.terminate().success());
 }
 
@@ -169,16 +169,16 @@ fn console_port_uses_the_console_auth_setting() {
         "/v3/console/cs/config/beta?dataId=d&groupName=G",
         "/v3/console/cs/config?dataId=d&groupName=G",
     ] {
-        assert_eq!(status_of(port, path), 403, "{path}");
+        assert_eq!(get_status(port, path), 403, "{path}");
     }
-    assert_eq!(status_of(port, "/v1/console/namespaces"), 200, "Nacos asks for nothing");
+    assert_eq!(get_status(port, "/v1/console/namespaces"), 200, "Nacos asks for nothing");
     let path = "/nacos/v2/console/namespace?namespaceId=public";
-    assert_eq!(status_of(server.http_port(), path), 200);
+    assert_eq!(get_status(server.http_port(), path), 200);
 }
 
 #[test]
 fn console_has_its_own_context_path() {
     let (_server, port) = with_console(&["-D", "nacos.console.contextPath=/ui"]);
-    assert_eq!(status_of(port, "/ui/v3/console/server/state"), 200);
-    assert_eq!(status_of(port, "/ui/v3/admin/core/state"), 404);
+    assert_eq!(get_status(port, "/ui/v3/console/server/state"), 200);
+    assert_eq!(get_status(port, "/ui/v3/admin/core/state"), 404);
 }

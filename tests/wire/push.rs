@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 /// A first subscription returns the list, and the same list is pushed after this delay, because the
 /// Python binding of the Rust SDK cannot handle a push during its next call.
-const REPEATS_AFTER: Duration = Duration::from_millis(500);
+const REPEAT_DELAY: Duration = Duration::from_millis(500);
 /// A push counts as failed after 5 s and is repeated a second later.
 const RETRY_AFTER: Duration = Duration::from_secs(6);
 
@@ -20,12 +20,12 @@ fn first_subscription_gets_a_response_and_one_push() {
     let (publisher, subscriber) = (client(&server), client(&server));
     let service = service("push-first");
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let response = subscriber.subscribe(&service, "").unwrap();
     assert_eq!(addresses(&response), ["10.0.0.1:1"]);
     let (push, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
-    assert_lasted(push.at.duration_since(began), REPEATS_AFTER);
+    assert_lasted(push.at.duration_since(started_at), REPEAT_DELAY);
     subscriber.subscribe(&service, "").unwrap();
     let more = subscriber.next_push(QUIET);
     assert!(more.is_err(), "a repeated subscription owes no push: {more:?}");
@@ -58,7 +58,7 @@ fn latest_cluster_filter_applies_to_pushes() {
     subscriber.subscribe(&service, "blue").unwrap();
     let mut both = [instance("10.0.0.1", 1, &[]), instance("10.0.0.2", 2, &[])];
     both[1].cluster_name = Some("blue".into());
-    publisher.batch(&service, &both).unwrap();
+    publisher.batch_register(&service, &both).unwrap();
     let (_, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.2:2"]);
     assert_eq!(info.clusters.as_deref(), Some("blue"));
@@ -108,8 +108,8 @@ fn ack_must_match_connection_and_id() {
     subscriber.ack(&first).unwrap();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let (push, _) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    // The right id on the wrong connection and a wrong id on the right one do not count: the push
-    // is repeated.
+    // Neither the right id on another connection nor a wrong id on this one counts: the push is
+    // repeated.
     other.ack(&push).unwrap();
     subscriber.ack(&first).unwrap();
     let (again, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
@@ -137,13 +137,13 @@ fn only_unacknowledged_pushes_are_retried_after_six_seconds() {
     silent.set_ack_mode(AckMode::Manual);
     let service = service("push-retry");
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     silent.subscribe(&service, "").unwrap();
     acking.subscribe(&service, "").unwrap();
     acking.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     silent.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let (second, info) = silent.wait_service(WAIT, |_| true).unwrap();
-    assert_lasted(second.at.duration_since(began), RETRY_AFTER);
+    assert_lasted(second.at.duration_since(started_at), RETRY_AFTER);
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
     assert!(acking.drain_pushes().is_empty(), "who acknowledged hears nothing again");
     assert!(!silent.is_closed(), "until it disconnects");
@@ -158,7 +158,7 @@ fn changes_are_coalesced_for_a_slow_subscriber() {
     let service = service("push-coalesce");
     subscriber.subscribe(&service, "").unwrap();
     subscriber.next_push(WAIT).unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let responses: Vec<_> = (1..=100)
         .map(|port| {
             let body = serde_json::json!({
@@ -167,13 +167,13 @@ fn changes_are_coalesced_for_a_slow_subscriber() {
                 "instance": {"ip": "10.0.0.1", "port": port},
             });
             let body = body.to_string();
-            publisher.call_later("InstanceRequest", body.as_bytes()).unwrap()
+            publisher.start_call("InstanceRequest", body.as_bytes()).unwrap()
         })
         .collect();
     for response in responses {
         assert_eq!(outcome(&response.recv_timeout(WAIT).unwrap().unwrap()).1, 200);
     }
-    let took = began.elapsed();
+    let took = started_at.elapsed();
     let mut pushes = 0;
     let count = |info: &nacre_proto::client::ServiceInfo| {
         pushes += 1;
@@ -219,10 +219,10 @@ fn configured_push_delay_applies_to_the_first_push() {
     let service = service("delayed");
     subscriber.subscribe(&service, "").unwrap();
     subscriber.wait_push(WAIT, "first push", |_| true).unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let (push, _) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    assert_lasted(push.at.duration_since(began), Duration::from_millis(600));
+    assert_lasted(push.at.duration_since(started_at), Duration::from_millis(600));
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn pushes_are_never_older_than_the_subscribe_response() {
             "namespace": "public", "serviceName": service.name, "groupName": "DEFAULT_GROUP",
             "type": "registerInstance", "instance": {"ip": "10.0.0.1", "port": 6},
         });
-        let last = publisher.call_later("InstanceRequest", body.to_string().as_bytes()).unwrap();
+        let last = publisher.start_call("InstanceRequest", body.to_string().as_bytes()).unwrap();
         let returned = subscriber.subscribe(&service, "").unwrap().hosts[0].port;
         last.recv_timeout(WAIT).unwrap().unwrap();
         let mut newest = returned;
@@ -283,27 +283,27 @@ fn after_churn_every_subscriber_has_the_live_set() {
     let mut publishers: Vec<Option<Client>> = (0..CHURN_CLIENTS).map(|_| None).collect();
     for round in 0..CHURN_ROUNDS {
         for (at, slot) in publishers.iter_mut().enumerate() {
-            let own = instance(&format!("10.{round}.0.{at}"), 1 + at as u16, &[]);
+            let published = instance(&format!("10.{round}.0.{at}"), 1 + at as u16, &[]);
             let service = &services[random(CHURN_SERVICES)];
             match (slot.take(), random(5)) {
                 (None, _) => {
                     let publisher = client(&server);
-                    publisher.register(service, &own).unwrap();
+                    publisher.register(service, &published).unwrap();
                     *slot = Some(publisher);
                 }
                 (Some(publisher), 0) => publisher.kill(),
                 (Some(publisher), 1) => publisher.close().unwrap(),
                 (Some(publisher), 2) => {
-                    publisher.deregister(service, &own).unwrap();
+                    publisher.deregister(service, &published).unwrap();
                     *slot = Some(publisher);
                 }
                 (Some(publisher), 3) => {
                     let second = instance("10.99.0.1", 2, &[]);
-                    publisher.batch(service, &[own, second]).unwrap();
+                    publisher.batch_register(service, &[published, second]).unwrap();
                     *slot = Some(publisher);
                 }
                 (Some(publisher), _) => {
-                    publisher.register(service, &own).unwrap();
+                    publisher.register(service, &published).unwrap();
                     *slot = Some(publisher);
                 }
             }

@@ -12,7 +12,7 @@ fn assert_rejected(response: &Response, key: &str) {
 }
 
 fn assert_over_quota(result: Result<(), ClientError>) {
-    let Err(ClientError::Refused { error_code: 503, message, .. }) = result else {
+    let Err(ClientError::Rejected { error_code: 503, message, .. }) = result else {
         panic!("{result:?}")
     };
     assert!(message.contains("nacre.quota.instances"), "{message}");
@@ -31,7 +31,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     assert_eq!(register("a", "persistent", false).status, 200);
 
     assert_over_quota(first.register(&service_in("a", "more"), &one));
-    assert_over_quota(first.batch(&service_in("a", "grpc"), &[one.clone(), one.clone()]));
+    assert_over_quota(first.batch_register(&service_in("a", "grpc"), &[one.clone(), one.clone()]));
     assert_rejected(&register("a", "more-http", true), "nacre.quota.instances");
     assert_rejected(&register("a", "more-persistent", false), "nacre.quota.instances");
     assert_eq!(metric(&server, r#"nacre_quota_rejected_total{quota="instances"}"#), 4.0);
@@ -39,7 +39,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     assert_eq!(register("a", "http", true).status, 200, "a repeated registration");
     assert_eq!(register("a", "persistent", false).status, 200, "a repeated registration");
     first.register(&service_in("b", "grpc"), &one).unwrap();
-    first.batch(&service_in("free", "grpc"), &vec![one.clone(); 10]).unwrap();
+    first.batch_register(&service_in("free", "grpc"), &vec![one.clone(); 10]).unwrap();
 
     // A client that reconnects is admitted while its old connection still counts, but only once.
     let (second, third) = (client(&server), client(&server));
@@ -54,9 +54,9 @@ fn a_batch_with_one_known_address_is_not_a_reconnect() {
     let server = Server::start_with(&["-D", "nacre.quota.instances=3"]);
     let (first, second, service) = (client(&server), client(&server), service_in("a", "s"));
     let batch = |ports: [u16; 3]| ports.map(|port| instance("127.0.0.1", port, &[]));
-    first.batch(&service, &batch([1, 2, 3])).unwrap();
-    assert_over_quota(second.batch(&service, &batch([1, 8, 9])));
-    second.batch(&service, &batch([1, 2, 3])).unwrap();
+    first.batch_register(&service, &batch([1, 2, 3])).unwrap();
+    assert_over_quota(second.batch_register(&service, &batch([1, 8, 9])));
+    second.batch_register(&service, &batch([1, 2, 3])).unwrap();
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn concurrent_publishes_do_not_exceed_the_quota() {
     let start = |number| {
         let body =
             json!({"dataId": format!("d{number}"), "group": "g", "content": "x".repeat(10_000)});
-        client.call_later("ConfigPublishRequest", body.to_string().as_bytes()).unwrap()
+        client.start_call("ConfigPublishRequest", body.to_string().as_bytes()).unwrap()
     };
     let calls: Vec<_> = (0..50).map(start).collect();
     let stored = calls.iter().filter(|call| outcome(&call.recv().unwrap().unwrap()).2 == 0).count();

@@ -20,7 +20,7 @@ fn no_emptied_list_is_pushed_because_the_server_stopped() {
         let notify = push.parse::<NotifySubscriberRequest>().ok();
         assert!(notify.is_none_or(|notify| notify.service_info.hosts.len() == 1), "{push:?}");
     }
-    forget_instances(&server);
+    delete_instances_file(&server);
     server.start_again();
     // SDKs restore their state in this order: subscriptions first (Go), then registrations.
     let (publisher, subscriber) = (client(&server), client(&server));
@@ -43,7 +43,7 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
         let notify = push.parse::<NotifySubscriberRequest>().ok();
         assert!(notify.is_none_or(|notify| notify.service_info.hosts.len() == 1), "{push:?}");
     }
-    forget_instances(&server);
+    delete_instances_file(&server);
     server.start_again();
     let (publisher, subscriber) = (client(&server), client(&server));
     publisher.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
@@ -52,9 +52,9 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
     assert!(after.last_ref_time > before.last_ref_time, "or listeners stay silent (15)");
 }
 
-/// Deletes the instances file. Otherwise the instances of the previous run are listed for a while,
-/// if they existed long enough to be saved.
-fn forget_instances(server: &Server) {
+/// Otherwise the instances of the previous run are listed for a while, if they existed long enough
+/// to be saved.
+fn delete_instances_file(server: &Server) {
     fs::remove_file(instances_file(server)).expect("remove the file of the last run");
 }
 
@@ -73,8 +73,8 @@ fn instances_survive_two_quick_restarts() {
         provider.register(service, &instance("10.0.0.1", 1, &[])).unwrap();
         let name = service.name.as_bytes();
         until("the instance is kept", || {
-            let kept = fs::read(instances_file(&server)).unwrap_or_default();
-            kept.windows(name.len()).any(|part| part == name)
+            let saved = fs::read(instances_file(&server)).unwrap_or_default();
+            saved.windows(name.len()).any(|part| part == name)
         });
         server.kill();
         drop(provider);

@@ -14,7 +14,6 @@ const FAILURES: &str = "nacre_backup_runs_total{outcome=\"failure\"}";
 const KEEP: usize = 2;
 const HOUR_S: u32 = 3_600;
 
-/// Starts a node that backs up to `directory`.
 pub fn start(directory: &Path, interval_s: u32, more: &[&str]) -> Server {
     let settings = [
         format!("nacre.backup.directory={}", directory.display()),
@@ -107,7 +106,7 @@ fn backdate(backup: &Path, seconds: u64) {
     let file = backup.join(MANIFEST);
     let mut manifest = Manifest::unseal(&fs::read_to_string(&file).unwrap()).unwrap();
     manifest.made_ms -= seconds * 1_000;
-    fs::write(file, manifest.sealed().unwrap()).unwrap();
+    fs::write(file, manifest.seal().unwrap()).unwrap();
     let time = nacre_transport::http1::date::iso_date(manifest.made_ms).replace(['-', ':'], "");
     fs::rename(backup, backup.with_file_name(format!("00000001-{}Z", &time[..15]))).unwrap();
 }

@@ -27,7 +27,7 @@ fn sdks_get_uncompressed_http_responses() {
     let server = shared_server();
     let publisher = client(&server);
     let instances: Vec<_> = (1..=100).map(|port| instance("127.0.0.9", port, &[])).collect();
-    publisher.batch(&service("cpp"), &instances).unwrap();
+    publisher.batch_register(&service("cpp"), &instances).unwrap();
     let config = json!({"dataId": "cpp", "group": "G", "content": "x".repeat(100_000)});
     assert_eq!(outcome(&call(&publisher, "ConfigPublishRequest", &config)).1, 200);
     let mut http = RawConnection::connect(&server);

@@ -24,8 +24,8 @@ pub fn rows_with_ai() -> Vec<Route> {
 }
 
 /// Asserts that a delay was not too short.
-pub fn assert_lasted(took: Duration, least: Duration) {
-    assert!(took + TIMER_TOLERANCE >= least, "{took:?}, not {least:?}");
+pub fn assert_lasted(elapsed: Duration, min: Duration) {
+    assert!(elapsed + TIMER_TOLERANCE >= min, "{elapsed:?}, not {min:?}");
 }
 
 /// A server with default settings, shared by the tests that are running and killed with the last of
@@ -40,12 +40,11 @@ pub fn shared_server() -> Arc<Server> {
     })
 }
 
-/// A Java naming client after its setup, with a long timeout, since the machine is busy.
+/// A connected Java naming client, with a long timeout for busy machines.
 pub fn client(server: &Server) -> Client {
     client_as(server, Profile::default())
 }
 
-/// Like [`client`], with another profile.
 pub fn client_as(server: &Server, profile: Profile) -> Client {
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(WAIT);
@@ -70,7 +69,6 @@ pub fn outcome(response: &CallResponse) -> (String, i64, i64, String) {
     (response.kind.clone(), number("resultCode"), number("errorCode"), text)
 }
 
-/// Builds the expected result of [`outcome`].
 pub fn expected_outcome(
     kind: &str,
     result: i64,
@@ -80,26 +78,24 @@ pub fn expected_outcome(
     (kind.to_owned(), result, error, text.to_owned())
 }
 
-/// One unary call with a JSON body.
 pub fn call(client: &Client, kind: &str, body: &Value) -> CallResponse {
     client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer")
 }
 
-/// The metrics page.
 pub fn metrics(server: &Server) -> String {
     get_text(server.http_port(), "/nacos/actuator/prometheus").expect("the metrics page")
 }
 
-/// One series by its full name, labels included; 0 when it is not there.
+/// The value of a series, named with its labels; 0 if absent.
 pub fn metric(server: &Server, series: &str) -> f64 {
     let page = metrics(server);
     let line = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     line.map_or(0.0, |value| value.parse().expect("a number"))
 }
 
-/// Waits until a series is at least `least`; cores report ten times a second.
-pub fn until_metric(server: &Server, series: &str, least: f64) {
-    until(series, || metric(server, series) >= least);
+/// Waits until a series is at least `min`; cores report ten times a second.
+pub fn until_metric(server: &Server, series: &str, min: f64) {
+    until(series, || metric(server, series) >= min);
 }
 
 /// The value of a series once it has not changed for ten reports.
@@ -131,7 +127,6 @@ pub fn assert_caught_up_or_ejected(client: &Client, paused: Instant, port: i64) 
     }
 }
 
-/// The methods that a route of the HTTP API accepts.
 pub fn methods(verb: Verb) -> &'static [&'static str] {
     match verb {
         Verb::Get => &["GET"],

@@ -25,14 +25,14 @@ fn switches_survive_a_kill_unless_node_local() {
     set(&server, "healthCheckTimes", "5");
     set(&server, "tcpHealthParams", "%7B%22max%22:4000,%22min%22:600,%22factor%22:0.5%7D");
     set(&server, "distro", "false&debug=true");
-    let now = all(&server);
-    assert_eq!((&now["checkTimes"], &now["distroEnabled"]), (&json!(5), &json!(false)));
-    assert_eq!(now["tcpHealthParams"], json!({"max": 4000, "min": 600, "factor": 0.5}));
+    let current = all(&server);
+    assert_eq!((&current["checkTimes"], &current["distroEnabled"]), (&json!(5), &json!(false)));
+    assert_eq!(current["tcpHealthParams"], json!({"max": 4000, "min": 600, "factor": 0.5}));
     server.kill();
     server.start_again();
-    let now = all(&server);
-    assert_eq!((&now["checkTimes"], &now["distroEnabled"]), (&json!(5), &json!(true)));
-    assert_eq!(now["tcpHealthParams"]["min"], 600);
+    let current = all(&server);
+    assert_eq!((&current["checkTimes"], &current["distroEnabled"]), (&json!(5), &json!(true)));
+    assert_eq!(current["tcpHealthParams"]["min"], 600);
 }
 
 #[test]
@@ -49,9 +49,9 @@ fn every_api_version_reads_and_sets_switches() {
         if !path.contains("/v1/") {
             assert_eq!(response.json(), ok, "{path}");
         }
-        let shown = send_ok(&server, "GET", path).json();
-        let shown = if path.contains("/v1/") { &shown } else { &shown["data"] };
-        assert_eq!(shown["masters"], json!(["a", "b"]), "{path}");
+        let switches = send_ok(&server, "GET", path).json();
+        let switches = if path.contains("/v1/") { &switches } else { &switches["data"] };
+        assert_eq!(switches["masters"], json!(["a", "b"]), "{path}");
         for wrong in ["entry=check", "value=true", "entry=unheard&value=1"] {
             assert_eq!(send(&server, "PUT", &format!("{path}?{wrong}")).status, 400, "{wrong}");
         }
@@ -126,6 +126,6 @@ fn checker_types_are_listed() {
     let server = shared_server();
     let bare = send_ok(&server, "GET", "/nacos/v1/ns/health/checkers").json();
     assert_eq!(bare["HTTP"]["expectedResponseCode"], 200);
-    let shown = send_ok(&server, "GET", "/nacos/v3/admin/ns/health/checkers").json();
-    assert_eq!(shown["data"], bare);
+    let wrapped = send_ok(&server, "GET", "/nacos/v3/admin/ns/health/checkers").json();
+    assert_eq!(wrapped["data"], bare);
 }

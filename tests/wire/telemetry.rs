@@ -79,7 +79,7 @@ fn only_the_pushes_of_changes_are_measured_until_their_acknowledgement() {
     subscriber.subscribe(&name, "").expect("subscribe");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
     assert_eq!(values(&export(&server), "push.naming").0, 0, "the first push is not a change");
-    let (publisher, began) = (client(&server), Instant::now());
+    let (publisher, started_at) = (client(&server), Instant::now());
     publisher.register(&name, &instance("127.0.0.1", 1, &[])).expect("register");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
 
@@ -98,7 +98,7 @@ fn only_the_pushes_of_changes_are_measured_until_their_acknowledgement() {
         let (count, latency) = values(&run, series);
         assert_eq!(count, 1, "{series}");
         assert_lasted(latency, DELAY);
-        assert!(latency < began.elapsed(), "{series}: {latency:?}");
+        assert!(latency < started_at.elapsed(), "{series}: {latency:?}");
     }
 }
 

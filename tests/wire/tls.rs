@@ -13,13 +13,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Sends a request with the real `curl`, trusting only the authority of these certificates.
+/// Sends a request with the real `curl`, trusting only the CA of these certificates.
 fn curl(certificates: &Certificates, server: &Server, path: &str, more: &[&str]) -> Option<String> {
     let url = format!("https://localhost:{}{path}", server.http_port());
-    let authority = certificates.path("authority");
-    let common = ["-sS", "--fail", "--max-time", "30", "--cacert", &authority, &url];
-    let done = Command::new("curl").args(common).args(more).output().expect("run curl");
-    done.status.success().then(|| String::from_utf8_lossy(&done.stdout).into_owned())
+    let ca_file = certificates.path("authority");
+    let common = ["-sS", "--fail", "--max-time", "30", "--cacert", &ca_file, &url];
+    let output = Command::new("curl").args(common).args(more).output().expect("run curl");
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 #[test]
@@ -69,12 +69,13 @@ fn a_changed_certificate_is_used_without_a_restart() {
 #[test]
 fn invalid_tls_settings_fail_startup() {
     let certificates = Certificates::generate();
-    let [own, key, other] = ["server", "server-key", "client-key"].map(|of| certificates.path(of));
+    let [cert, key, other] =
+        ["server", "server-key", "client-key"].map(|name| certificates.path(name));
     let grpc = |rest: &str| format!("nacos.remote.server.rpc.tls.{rest}");
-    let (chain, wrong) = (grpc(&format!("certChainFile={own}")), grpc("certPrivateKey="));
-    let (key, other) = (format!("{wrong}{key}"), format!("{wrong}{other}"));
+    let (chain, key_prefix) = (grpc(&format!("certChainFile={cert}")), grpc("certPrivateKey="));
+    let (key, other) = (format!("{key_prefix}{key}"), format!("{key_prefix}{other}"));
     let (on, mutual) = (grpc("enableTls=true"), grpc("mutualAuthEnable=true"));
-    let absent = format!("{wrong}/does/not/exist");
+    let absent = format!("{key_prefix}/does/not/exist");
     for (settings, reason) in [
         (&[on.as_str()][..], "`nacre tls DIRECTORY` creates"),
         (&[&on, &chain, &other], "does not match the first certificate"),
@@ -89,14 +90,17 @@ fn invalid_tls_settings_fail_startup() {
         for setting in settings {
             command.args(["-D", setting]);
         }
-        let done = command.output().expect("run the server");
-        let stderr = String::from_utf8_lossy(&done.stderr);
-        assert!(done.status.code() == Some(3) && stderr.contains(reason), "{settings:?}: {stderr}");
+        let output = command.output().expect("run the server");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(3) && stderr.contains(reason),
+            "{settings:?}: {stderr}"
+        );
     }
-    let again = certificates.path("server");
-    let directory = again.rsplit_once('/').expect("a folder").0;
-    let done = Command::new(binary()).args(["tls", directory]).output().expect("run nacre tls");
-    assert!(String::from_utf8_lossy(&done.stderr).contains("not empty"));
+    let existing = certificates.path("server");
+    let directory = existing.rsplit_once('/').expect("a folder").0;
+    let output = Command::new(binary()).args(["tls", directory]).output().expect("run nacre tls");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("not empty"));
 }
 
 #[test]
@@ -106,17 +110,17 @@ fn many_clients_over_tls_are_served() {
     let address = server.grpc_address();
     let hold = Duration::from_millis(1);
     let plan = Plan { clients: 300, warmup_clients: 1, settle: hold, hold };
-    let authority = certificates.path("authority");
-    let tls = Tls::from_ca_file(Path::new(&authority), address.ip()).expect("a certificate");
+    let ca_file = certificates.path("authority");
+    let tls = Tls::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..Target::new("nacre", address) };
     let report = idle::run(&plan, &target).expect("a run");
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(300.0));
     let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"grpc\",outcome=\"done\"} 300"));
     let untrusted = Certificates::generate();
-    let authority = untrusted.path("authority");
-    let tls = Tls::from_ca_file(Path::new(&authority), address.ip()).expect("a certificate");
+    let ca_file = untrusted.path("authority");
+    let tls = Tls::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..target };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.text().contains("invalid peer certificate"), "{}", report.text());

@@ -6,7 +6,6 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// The result of a command.
 pub struct ToolOutput {
     pub exit: i32,
     /// stdout, then stderr.
@@ -41,7 +40,6 @@ impl ToolOutput {
     }
 }
 
-/// The data directory of a server.
 pub fn data(server: &Server) -> PathBuf {
     server.home().join("data")
 }
@@ -59,17 +57,16 @@ pub fn tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
     ToolOutput::new(child.wait_with_output().expect("the command ends"))
 }
 
-/// Like [`tool_with`], without input.
 pub fn tool(data: &Path, arguments: &[&str]) -> ToolOutput {
     tool_with(data, arguments, "")
 }
 
-/// The rows of a list.
-pub fn rows(data: &Path, what: &str, more: &[&str]) -> Vec<Value> {
-    let arguments = [&["inspect", what, "--json"], more].concat();
+/// The rows that `nacre inspect` lists for `resource`.
+pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
+    let arguments = [&["inspect", resource, "--json"], more].concat();
     let output = tool(data, &arguments);
     assert_eq!(output.exit, 0, "{}", output.text);
-    output.json()[what].as_array().expect("rows").clone()
+    output.json()[resource].as_array().expect("rows").clone()
 }
 
 /// A directory that belongs to no server.

@@ -46,8 +46,8 @@ impl Row {
         let path = path.replace("{product}", "walk").replace("{cluster}", "walk");
         let query = if self.query.is_empty() { String::new() } else { format!("{}&", self.query) };
         // The address server's lists are outside of the context path.
-        let before = if self.path.starts_with("/{product}") { "" } else { "/nacos" };
-        format!("{before}{path}?{query}{QUERY}")
+        let prefix = if self.path.starts_with("/{product}") { "" } else { "/nacos" };
+        format!("{prefix}{path}?{query}{QUERY}")
     }
 
     fn methods(&self) -> Vec<&'static str> {
@@ -89,7 +89,7 @@ fn all_combinations_are_handled() {
 #[test]
 fn compatibility_switches_disable_labelled_routes() {
     let off = ["client", "admin", "console"]
-        .map(|which| format!("nacos.core.api.compatibility.{which}.enabled=false"));
+        .map(|api| format!("nacos.core.api.compatibility.{api}.enabled=false"));
     let arguments: Vec<&str> = off.iter().flat_map(|setting| ["-D", setting.as_str()]).collect();
     let server = Server::start_with(&arguments);
     let mut http = RawConnection::connect(&server);
@@ -109,7 +109,7 @@ fn protected_routes_reject_anonymous_requests() {
     let mut http = RawConnection::connect(&auth.server);
     let rows = rows();
     let is_protected = |row: &&Row| row.permission != "-";
-    let mut walked = 0;
+    let mut checked = 0;
     for row in rows.iter().filter(is_protected).filter(|row| row.label != "INNER") {
         for method in row.methods() {
             let response = http.request(method, &row.target());
@@ -124,8 +124,8 @@ fn protected_routes_reject_anonymous_requests() {
                 row.target(),
                 response.text_lossy()
             );
-            walked += 1;
+            checked += 1;
         }
     }
-    assert!(walked > 250, "{walked}");
+    assert!(checked > 250, "{checked}");
 }

@@ -3,7 +3,7 @@
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::raw::RawError;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::discovery::{
@@ -49,7 +49,7 @@ const ISTIOD: [&str; 16] = [
 ];
 
 /// An open stream whose responses are of type `R`.
-struct Stream<R>(Messages<R>);
+struct Stream<R>(GrpcStream<R>);
 
 impl<R: Message + Default> Stream<R> {
     fn open(server: &Server, path: &str) -> Self {
@@ -57,16 +57,16 @@ impl<R: Message + Default> Stream<R> {
     }
 
     fn open_as(server: &Server, path: &str, fields: &[(&str, &str)]) -> Self {
-        Self(Messages::open(server.grpc_address(), path, fields, WAIT).expect("a stream"))
+        Self(GrpcStream::open(server.grpc_address(), path, fields, WAIT).expect("a stream"))
     }
 
     fn send(&mut self, message: &impl Message) {
         self.0.send(message).expect("send");
     }
 
-    /// The next response, if one comes within this time.
-    fn next_within(&mut self, time: Duration) -> Option<R> {
-        match self.0.next(time) {
+    /// `None` on timeout.
+    fn next_within(&mut self, timeout: Duration) -> Option<R> {
+        match self.0.next(timeout) {
             Ok(response) => Some(response),
             Err(RawError::Timeout) => None,
             Err(error) => panic!("{error}"),
@@ -89,7 +89,6 @@ impl Stream<DiscoveryResponse> {
         self.send(&request(type_url, names));
     }
 
-    /// Acknowledges a response.
     fn ack(&mut self, response: &DiscoveryResponse, names: &[&str]) {
         self.send(&DiscoveryRequest {
             version_info: response.version_info.clone(),
@@ -126,7 +125,7 @@ fn deregister(server: &Server, service: &str, port: u16) {
     send_ok(server, "DELETE", &format!("/nacos/v1/ns/instance?{instance}"));
 }
 
-fn cluster_of(service: &str, port: u16) -> String {
+fn cluster_name(service: &str, port: u16) -> String {
     format!("outbound|{port}||{service}.DEFAULT-GROUP.public.nacos")
 }
 
@@ -142,14 +141,15 @@ type Endpoints = BTreeMap<String, Vec<(u32, u32)>>;
 
 fn add_endpoints(seen: &mut Endpoints, content: &[u8]) {
     let assignment = ClusterLoadAssignment::decode(content).expect("endpoints");
-    let endpoints = assignment.endpoints.into_iter().flat_map(|of| of.lb_endpoints);
-    let shown = endpoints.map(|of| {
-        let address = of.endpoint.and_then(|of| of.address?.socket_address).expect("an address");
-        (address.port_value, of.load_balancing_weight.map_or(0, |weight| weight.value))
+    let endpoints = assignment.endpoints.into_iter().flat_map(|item| item.lb_endpoints);
+    let ports = endpoints.map(|item| {
+        let address =
+            item.endpoint.and_then(|item| item.address?.socket_address).expect("an address");
+        (address.port_value, item.load_balancing_weight.map_or(0, |weight| weight.value))
     });
-    let mut shown: Vec<_> = shown.collect();
-    shown.sort_unstable();
-    seen.insert(assignment.cluster_name, shown);
+    let mut ports: Vec<_> = ports.collect();
+    ports.sort_unstable();
+    seen.insert(assignment.cluster_name, ports);
 }
 
 fn endpoints(response: &DiscoveryResponse) -> Endpoints {
@@ -163,7 +163,7 @@ fn proxy_gets_all_clusters_and_the_requested_endpoints() {
     let server = server();
     register(&server, "orders", 8080, "&weight=2");
     register(&server, "users", 9090, "");
-    let [orders, users] = [cluster_of("orders", 8080), cluster_of("users", 9090)];
+    let [orders, users] = [cluster_name("orders", 8080), cluster_name("users", 9090)];
     let mut stream = Stream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
     let first = stream.next();
@@ -189,7 +189,7 @@ fn proxy_gets_all_clusters_and_the_requested_endpoints() {
 #[test]
 fn sotw_and_delta_converge_to_the_same_state() {
     let server = server();
-    let names = [cluster_of("a", 80), cluster_of("b", 80)];
+    let names = [cluster_name("a", 80), cluster_name("b", 80)];
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let (mut sotw, mut delta) = (Stream::open(&server, SOTW), Stream::open(&server, DELTA));
     register(&server, "a", 80, "");
@@ -230,9 +230,9 @@ fn sotw_and_delta_converge_to_the_same_state() {
 fn a_restart_changes_nothing_for_a_proxy() {
     let mut server = server();
     register(&server, "orders", 8080, "");
-    let delta_request = |known: BTreeMap<String, String>| DeltaDiscoveryRequest {
+    let delta_request = |versions: BTreeMap<String, String>| DeltaDiscoveryRequest {
         type_url: CLUSTERS.to_owned(),
-        initial_resource_versions: known.into_iter().collect(),
+        initial_resource_versions: versions.into_iter().collect(),
         ..DeltaDiscoveryRequest::default()
     };
     let mut stream: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
@@ -244,27 +244,27 @@ fn a_restart_changes_nothing_for_a_proxy() {
     let resource = &first.resources[0];
     // As far as the server knows, the second cluster belongs to a service whose instances will
     // re-register later.
-    let known = [
+    let versions = [
         (resource.name.clone(), resource.version.clone()),
-        (cluster_of("late", 80), "1".to_owned()),
+        (cluster_name("late", 80), "1".to_owned()),
     ];
     server.kill();
     server.start_again();
     let mut stream: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
-    stream.send(&delta_request(known.into()));
+    stream.send(&delta_request(versions.into()));
     let again = stream.next();
     assert_eq!((again.resources.len(), again.removed_resources.len()), (0, 0), "{again:?}");
     assert_eq!(stream.next_within(QUIET), None);
     register(&server, "late", 80, "");
     let late = stream.next();
-    assert_eq!(late.resources[0].name, cluster_of("late", 80), "a new one is told at once");
+    assert_eq!(late.resources[0].name, cluster_name("late", 80), "a new one is told at once");
 }
 
 #[test]
 fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     let mut server = server();
     register(&server, "orders", 8081, "");
-    let name = cluster_of("orders", 8081);
+    let name = cluster_name("orders", 8081);
     let mut sotw = Stream::open(&server, SOTW);
     sotw.subscribe(CLUSTERS, &[]);
     let first = sotw.next();
@@ -482,7 +482,7 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     register(&server, "next", 81, "");
     let mut stream = Stream::open(&server, SOTW);
     stream.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-    assert_eq!(targets(&stream.next()), [cluster_of("orders", 80)]);
+    assert_eq!(targets(&stream.next()), [cluster_name("orders", 80)]);
     let publish = |text: &str| {
         let config = "dataId=orders-rules&group=g&configTags=virtual-service&type=yaml&content=";
         let text: String = text.bytes().map(|byte| format!("%{byte:02X}")).collect();
@@ -493,7 +493,7 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     let to = |name: &str| format!("route: [{{destination: {{host: {name}}}}}]");
     let canary = format!("{{match: [{{uri: {{prefix: /v2}}}}], {}}}", to("next"));
     publish(&rules(&format!("{canary}, {{{}}}", to("orders"))));
-    assert_eq!(targets(&stream.next()), [cluster_of("next", 81), cluster_of("orders", 80)]);
+    assert_eq!(targets(&stream.next()), [cluster_name("next", 81), cluster_name("orders", 80)]);
     publish(&rules("{mirror: {host: next}}"));
     until("the reason is logged", || server.log_tail().contains("unknown field `mirror`"));
     assert_eq!(stream.next_within(QUIET), None, "the last valid rules stay");
@@ -503,10 +503,10 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     for _ in 0..8 {
         let mut later = Stream::open(&server, SOTW);
         later.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-        assert_eq!(targets(&later.next()), [cluster_of("next", 81), cluster_of("orders", 80)]);
+        assert_eq!(targets(&later.next()), [cluster_name("next", 81), cluster_name("orders", 80)]);
     }
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
-    assert_eq!(targets(&stream.next()), [cluster_of("orders", 80)]);
+    assert_eq!(targets(&stream.next()), [cluster_name("orders", 80)]);
 }
 
 #[test]
@@ -515,8 +515,8 @@ fn half_closed_stream_gets_a_response_and_ends() {
     register(&server, "orders", 80, "");
     let mut stream = Stream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
-    stream.0.end().expect("send");
-    assert_eq!(clusters(&stream.next()), [cluster_of("orders", 80)]);
+    stream.0.half_close().expect("send");
+    assert_eq!(clusters(&stream.next()), [cluster_name("orders", 80)]);
     assert_eq!(stream.status(), "0 ");
 }
 

@@ -17,8 +17,8 @@ use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Half of the additional cost that a call may have with authentication on. The cost of parsing the
-/// request is the same with it off.
+/// Half of the overhead that authentication may add to a call. Parsing the request costs the same
+/// either way.
 const ON_NS: u64 = 250;
 
 /// With authentication off only one flag is read.
@@ -28,7 +28,7 @@ const OFF_NS: u64 = 20;
 const USERS: usize = 1_000;
 
 /// Permissions of each role; the matching one is last.
-const ROWS: [&str; 3] = ["test:*:*", "stage:*:naming/*", "dev:*:*"];
+const PERMISSIONS: [&str; 3] = ["test:*:*", "stage:*:naming/*", "dev:*:*"];
 
 const NOW: Now = Now { tick_ms: 5, unix_ms: 1_000_000 };
 const KEY: [u8; 64] = [7; 64];
@@ -36,9 +36,9 @@ const QUERY: &str = r#"{"tenant":"dev","group":"DEFAULT_GROUP","dataId":"applica
 
 fn authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
     let policy = Policy { clients, token_ttl_s: 60, ..Policy::default() };
-    let (counter, inbox) = worker::pair();
+    let (job_sender, job_queue) = worker::pair();
     let core_waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
-    (Authenticator::new(Arc::new(policy), tables, counter, core_waker, Epoch::now()), inbox)
+    (Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now()), job_queue)
 }
 
 fn create_users(tables: Arc<Tables>) -> Vec<String> {
@@ -52,7 +52,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
         let (user, role) = (format!("user-{number}"), format!("role-{number}"));
         change(IdentityChange::CreateUser { name: &user, hash: Secret("x") });
         change(IdentityChange::AddRole { role: &role, user: &user });
-        for resource in ROWS {
+        for resource in PERMISSIONS {
             change(IdentityChange::AddPermission {
                 role: &role,
                 resource,
@@ -82,8 +82,8 @@ pub fn measure(gauge: &mut Gauge) {
                 ("Client-RequestToken", "0123456789abcdef0123456789abcdef"),
                 ("accessToken", &*tokens[at % USERS]),
             ];
-            let verdict = authenticator.authorize(headers.into_iter(), &mut request, NOW, None);
-            assert!(black_box(verdict).is_ok());
+            let decision = authenticator.authorize(headers.into_iter(), &mut request, NOW, None);
+            assert!(black_box(decision).is_ok());
         });
     }
 }

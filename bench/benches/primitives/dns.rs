@@ -72,10 +72,10 @@ pub fn measure(gauge: &mut Gauge) {
     let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard.clone(), time, metrics));
     let mut out = [0; 1_232];
-    let mut answer = || dns.respond((black_box(QUERY), LOCAL_IP), Transport::Udp, false, &mut out);
+    let mut respond = || dns.respond((black_box(QUERY), LOCAL_IP), Transport::Udp, false, &mut out);
     let measured = executor::run(async {
         let key = ServiceKey::new("public", "DEFAULT_GROUP", "orders").expect("a valid name");
-        while !matches!(answer(), Step::Respond(_)) {
+        while !matches!(respond(), Step::Respond(_)) {
             while let Some((ticket, call)) = shard.take_call() {
                 let services = vec![key.clone()];
                 match call {
@@ -87,7 +87,7 @@ pub fn measure(gauge: &mut Gauge) {
             }
             executor::yield_now().await;
         }
-        gauge.measure("dns: an answer", BUDGET_NS, 1_000, |_| _ = black_box(answer()));
+        gauge.measure("dns: an answer", BUDGET_NS, 1_000, |_| _ = black_box(respond()));
     });
     measured.expect("an executor");
 }

@@ -13,11 +13,11 @@ mod route;
 mod shard;
 mod wheel;
 
-use nacre_bench::alloc::Counting;
+use nacre_bench::alloc::CountingAllocator;
 use nacre_bench::gauge::Gauge;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() {
     let mut gauge = Gauge::from_arguments();
@@ -32,5 +32,5 @@ fn main() {
     mesh::measure(&mut gauge);
     wheel::measure(&mut gauge);
     histogram::measure(&mut gauge);
-    gauge.verdict();
+    gauge.print_summary();
 }

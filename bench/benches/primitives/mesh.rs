@@ -9,8 +9,8 @@ use nacre_shards::key::Core;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Both cores are awake: two puts, two reads of a flag, two takes.
-const ROUND_NS: u64 = 250;
+/// Both cores are awake: two sends, two flag reads, two receives.
+const ROUND_TRIP_NS: u64 = 250;
 
 /// Maximum number of messages taken in one turn.
 const BUDGET: usize = 64;
@@ -21,18 +21,18 @@ type CoreRequest = [u64; 12];
 pub fn measure(gauge: &mut Gauge) {
     let core_waker = || Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     let sizes = ChannelSizes { requests_max: 1_024, replies_max: 1_024 };
-    let mut ends = ports::<CoreRequest, CoreRequest>(&[core_waker(), core_waker()], sizes);
-    let mut there = ends.pop().expect("two cores");
-    let mut here = ends.pop().expect("two cores");
-    gauge.measure("mesh: there and back", ROUND_NS, 10_000, |at| {
-        here.send_request(Core(1), [at as u64; 12]).expect("the lane is empty");
-        here.wake_written();
-        there.drain(BUDGET, |_, message| {
+    let mut endpoints = ports::<CoreRequest, CoreRequest>(&[core_waker(), core_waker()], sizes);
+    let mut remote = endpoints.pop().expect("two cores");
+    let mut local = endpoints.pop().expect("two cores");
+    gauge.measure("mesh: there and back", ROUND_TRIP_NS, 10_000, |at| {
+        local.send_request(Core(1), [at as u64; 12]).expect("the lane is empty");
+        local.wake_written();
+        remote.drain(BUDGET, |_, message| {
             black_box(message);
         });
-        there.send_reply(Core(0), [at as u64; 12]).expect("the lane is empty");
-        there.wake_written();
-        here.drain(BUDGET, |_, message| {
+        remote.send_reply(Core(0), [at as u64; 12]).expect("the lane is empty");
+        remote.wake_written();
+        local.drain(BUDGET, |_, message| {
             black_box(message);
         });
     });

@@ -36,12 +36,12 @@ pub fn measure(gauge: &mut Gauge) {
     gauge.measure("payload: envelope of a check", ENVELOPE_NS, 10_000, |_| {
         black_box(PayloadView::decode(black_box(&check)).expect("a payload"));
     });
-    for (what, budget_ns, kind, body) in [
+    for (name, budget_ns, kind, body) in [
         ("payload: query", QUERY_NS, "ServiceQueryRequest", QUERY),
         ("payload: register", REGISTER_NS, "InstanceRequest", REGISTER),
     ] {
         let bytes = payload(kind, body);
-        gauge.measure(what, budget_ns, 10_000, |_| {
+        gauge.measure(name, budget_ns, 10_000, |_| {
             let view = PayloadView::decode(black_box(&bytes)).expect("a payload");
             let request = Request::parse(Kind::of(view.kind), view.body);
             black_box(request.expect("a request"));

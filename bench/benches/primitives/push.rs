@@ -11,7 +11,7 @@ use std::hint::black_box;
 const PUSH_NS: u64 = 60;
 
 /// The cost of the trace per push, and again per acknowledgement: forty bytes written in order.
-const NOTE_NS: u64 = 15;
+const TRACE_NS: u64 = 15;
 
 /// Topics of a busy core, so that every ring of the trace is in use.
 const TOPICS: usize = 4_096;
@@ -25,8 +25,8 @@ pub fn measure(gauge: &mut Gauge) {
         black_box(response::naming::notify(at as u64, black_box(&list).clone()));
     });
     let mut trace = Trace::default();
-    gauge.measure("push: note one event for the trace", NOTE_NS, TOPICS, |at| {
-        let note = EventData {
+    gauge.measure("push: note one event for the trace", TRACE_NS, TOPICS, |at| {
+        let event = EventData {
             kind: TraceEvent::Sent,
             revision: at as u64,
             unix_ms: 1_700_000_000_000,
@@ -34,6 +34,6 @@ pub fn measure(gauge: &mut Gauge) {
             slot: at as u32,
             number: at as u32,
         };
-        trace.record((at % TOPICS) as u64 * 0x9e37_79b9, black_box(note));
+        trace.record((at % TOPICS) as u64 * 0x9e37_79b9, black_box(event));
     });
 }

@@ -33,24 +33,24 @@ const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 /// Distance from one service to the next. It reaches all of them.
 const STRIDE: usize = 7_919;
 
-struct World {
+struct Fixture {
     state: OwnerState,
     rules: NamingSettings,
     ids: IdGenerator,
     names: Vec<String>,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         let rules = NamingSettings::default();
-        let mut world = Self {
+        let mut fixture = Self {
             state: OwnerState::new(Core(0), CoreMap { cores: 1 }, 7, rules.clone()),
             rules,
             ids: IdGenerator::new(Core(0)),
             names: (0..SERVICES).map(|at| format!("service-{at:06}")).collect(),
         };
-        (0..SERVICES * INSTANCES_EACH).for_each(|at| world.register(at, "0"));
-        world
+        (0..SERVICES * INSTANCES_EACH).for_each(|at| fixture.register(at, "0"));
+        fixture
     }
 
     fn register(&mut self, at: usize, version: &str) {
@@ -105,11 +105,11 @@ fn waiter(at: usize) -> Waiter {
 }
 
 pub fn measure(gauge: &mut Gauge) {
-    let mut world = World::new();
-    gauge.measure("shard: query", QUERY_NS, SERVICES, |at| world.query(at * STRIDE));
-    gauge.measure("shard: subscribe", SUBSCRIBE_NS, SERVICES, |at| world.subscribe(at * STRIDE));
+    let mut fixture = Fixture::new();
+    gauge.measure("shard: query", QUERY_NS, SERVICES, |at| fixture.query(at * STRIDE));
+    gauge.measure("shard: subscribe", SUBSCRIBE_NS, SERVICES, |at| fixture.subscribe(at * STRIDE));
     gauge.measure("shard: register, changed", REGISTER_NS, SERVICES, |at| {
         let version = ["1", "2"][at / SERVICES % 2];
-        world.register(at * STRIDE, version);
+        fixture.register(at * STRIDE, version);
     });
 }

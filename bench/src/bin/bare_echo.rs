@@ -19,36 +19,34 @@ use std::time::{Duration, Instant};
 /// Significant digits of the histogram.
 const DIGITS: u8 = 3;
 
-/// How an end waits.
-enum Wait {
+enum WaitMode {
     Blocking,
     IoUring(Box<IoUring>),
     Epoll(OwnedFd),
 }
 
-/// One end of the connection.
-struct End {
+struct Endpoint {
     socket: TcpStream,
-    wait: Wait,
+    wait: WaitMode,
     byte: [u8; 1],
 }
 
-impl End {
+impl Endpoint {
     fn new(socket: TcpStream, mode: &str) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let wait = match mode {
-            "blocking" => Wait::Blocking,
+            "blocking" => WaitMode::Blocking,
             "io_uring" => {
                 let mut builder = IoUring::builder();
                 builder.setup_single_issuer().setup_defer_taskrun();
-                Wait::IoUring(Box::new(builder.build(4)?))
+                WaitMode::IoUring(Box::new(builder.build(4)?))
             }
             "epoll" => {
                 let events = epoll::create(epoll::CreateFlags::CLOEXEC)?;
                 let data = epoll::EventData::new_u64(0);
                 socket.set_nonblocking(true)?;
                 epoll::add(&events, &socket, data, epoll::EventFlags::IN)?;
-                Wait::Epoll(events)
+                WaitMode::Epoll(events)
             }
             _ => return Err(io::Error::other(format!("{mode}: blocking, io_uring or epoll?"))),
         };
@@ -62,8 +60,8 @@ impl End {
     /// Waits for the byte; false when the other end has closed.
     fn receive(&mut self) -> io::Result<bool> {
         match &mut self.wait {
-            Wait::Blocking => Ok(self.socket.read(&mut self.byte)? > 0),
-            Wait::IoUring(ring) => {
+            WaitMode::Blocking => Ok(self.socket.read(&mut self.byte)? > 0),
+            WaitMode::IoUring(ring) => {
                 let fd = types::Fd(self.socket.as_raw_fd());
                 let request = opcode::Recv::new(fd, self.byte.as_mut_ptr(), 1).build();
                 push(ring, &request)?;
@@ -74,7 +72,7 @@ impl End {
                     received => Ok(received > 0),
                 }
             }
-            Wait::Epoll(events) => loop {
+            WaitMode::Epoll(events) => loop {
                 let mut ready = Vec::with_capacity(1);
                 epoll::wait(&*events, rustix::buffer::spare_capacity(&mut ready), None)?;
                 match self.socket.read(&mut self.byte) {
@@ -106,21 +104,21 @@ fn pin(core: usize) {
 #[allow(clippy::disallowed_methods)] // Measures time, on threads of its own.
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
-    let way = arguments.next().ok_or("blocking, io_uring or epoll?")?;
+    let mode = arguments.next().ok_or("blocking, io_uring or epoll?")?;
     let seconds: f64 = arguments.next().map_or(Ok(1.0), |seconds| seconds.parse())?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
-    let other_way = way.clone();
+    let peer_mode = mode.clone();
     let other = std::thread::spawn(move || -> io::Result<()> {
         pin(0);
-        let mut end = End::new(listener.accept()?.0, &other_way)?;
+        let mut end = Endpoint::new(listener.accept()?.0, &peer_mode)?;
         while end.receive()? {
             end.send()?;
         }
         Ok(())
     });
     pin(1);
-    let mut end = End::new(TcpStream::connect(address)?, &way)?;
+    let mut end = Endpoint::new(TcpStream::connect(address)?, &mode)?;
     let mut times = hdrhistogram::Histogram::<u64>::new(DIGITS)?;
     let until = Instant::now() + Duration::try_from_secs_f64(seconds)?;
     while Instant::now() < until {

@@ -24,9 +24,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The configuration of every core.
 #[derive(Debug, Clone)]
-struct Task {
+struct EchoConfig {
     address: SocketAddr,
     request_bytes: usize,
     response: Arc<[u8]>,
@@ -34,7 +33,7 @@ struct Task {
 
 /// Sends the responses, and stores for each slot how many bytes of a request have arrived.
 struct Echo {
-    task: Task,
+    config: EchoConfig,
     partial: Vec<usize>,
     responses: u64,
 }
@@ -53,12 +52,12 @@ impl Handler for Echo {
         *partial += bytes.len();
         // With a request size of 0 each chunk is one request, whatever its size.
         let request_bytes =
-            if self.task.request_bytes > 0 { self.task.request_bytes } else { *partial };
-        let answers = *partial / request_bytes;
+            if self.config.request_bytes > 0 { self.config.request_bytes } else { *partial };
+        let responses = *partial / request_bytes;
         *partial %= request_bytes;
-        self.responses += answers as u64;
-        for _ in 0..answers {
-            sends.send(socket, &self.task.response);
+        self.responses += responses as u64;
+        for _ in 0..responses {
+            sends.send(socket, &self.config.response);
         }
     }
 
@@ -68,23 +67,23 @@ impl Handler for Echo {
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let (task, cores) = arguments()?;
-    check_free(task.address)?;
+    let (config, cores) = arguments()?;
+    check_free(config.address)?;
     let epoch = Epoch::now();
     let stop = Arc::new(AtomicBool::new(false));
-    let answered = Arc::new(AtomicU64::new(0));
+    let responses = Arc::new(AtomicU64::new(0));
     let mut core_wakers = Vec::new();
     let mut running = Vec::new();
     for core in cores {
         let core_waker = Arc::new(CoreWaker::new(event_fd()?));
         core_wakers.push(core_waker.clone());
-        let (task, stop, answered) = (task.clone(), stop.clone(), answered.clone());
-        running.push(spawn_core(core, move || serve(task, core_waker, epoch, stop, answered))?);
+        let (config, stop, responses) = (config.clone(), stop.clone(), responses.clone());
+        running.push(spawn_core(core, move || serve(config, core_waker, epoch, stop, responses))?);
     }
-    println!("bare engine on {}", task.address);
+    println!("bare engine on {}", config.address);
     let mut line = String::new();
     while std::io::stdin().read_line(&mut line)? > 0 {
-        report(&answered);
+        report(&responses);
         line.clear();
     }
     stop.store(true, Ordering::Release);
@@ -92,36 +91,35 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for core in running {
         core.join()?;
     }
-    report(&answered);
+    report(&responses);
     Ok(())
 }
 
-/// Runs one core until it is stopped.
 async fn serve(
-    task: Task,
+    config: EchoConfig,
     core_waker: Arc<CoreWaker>,
     epoch: Epoch,
     stop: Arc<AtomicBool>,
-    answered: Arc<AtomicU64>,
+    responses: Arc<AtomicU64>,
 ) {
     let mut engine =
         Engine::new(&Config::default(), &*core_waker).expect("the host offers io_uring");
-    engine.listen(&[task.address]).expect("checked to be free");
+    engine.listen(&[config.address]).expect("checked to be free");
     let parker = Parker::new(core_waker, epoch, &mut engine).expect("a descriptor to wait on");
     let mut clock = Clock::new(epoch);
-    let mut echo = Echo { task, partial: Vec::new(), responses: 0 };
+    let mut echo = Echo { config, partial: Vec::new(), responses: 0 };
     while !stop.load(Ordering::Acquire) {
         let now_ms = clock.tick().now.tick_ms;
         let turn = engine.turn(now_ms, &mut echo);
-        answered.fetch_add(std::mem::take(&mut echo.responses), Ordering::Relaxed);
+        responses.fetch_add(std::mem::take(&mut echo.responses), Ordering::Relaxed);
         let is_running = || !stop.load(Ordering::Acquire);
         parker.park(&mut engine, turn, now_ms, None, is_running).await;
     }
     eprintln!("{:?}", engine.sends().counters());
 }
 
-fn report(answered: &AtomicU64) {
-    let answers = answered.load(Ordering::Relaxed);
+fn report(responses: &AtomicU64) {
+    let answers = responses.load(Ordering::Relaxed);
     let cpu_us = cpu_time_us().unwrap_or(0);
     let rss_kb = resident_kb().unwrap_or(0);
     println!("answers {answers} cpu_us {cpu_us} rss_kb {rss_kb}");
@@ -141,10 +139,10 @@ fn resident_kb() -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-fn arguments() -> Result<(Task, Vec<usize>), Box<dyn std::error::Error>> {
+fn arguments() -> Result<(EchoConfig, Vec<usize>), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let address = arguments.next().ok_or("which address?")?.parse()?;
-    let (mut cores, mut request_bytes, mut answer_bytes) = (vec![0], 0, 100);
+    let (mut cores, mut request_bytes, mut response_bytes) = (vec![0], 0, 100);
     while let Some(name) = arguments.next() {
         let value = arguments.next().ok_or("a value is missing")?;
         match name.as_str() {
@@ -152,9 +150,9 @@ fn arguments() -> Result<(Task, Vec<usize>), Box<dyn std::error::Error>> {
                 cores = value.split(',').map(str::parse).collect::<Result<_, _>>()?;
             }
             "--request-bytes" => request_bytes = value.parse()?,
-            "--answer-bytes" => answer_bytes = value.parse()?,
+            "--answer-bytes" => response_bytes = value.parse()?,
             _ => return Err(format!("unknown argument {name}").into()),
         }
     }
-    Ok((Task { address, request_bytes, response: vec![7; answer_bytes].into() }, cores))
+    Ok((EchoConfig { address, request_bytes, response: vec![7; response_bytes].into() }, cores))
 }

@@ -4,7 +4,7 @@
 //! `cargo run --profile dist -p nacre-bench --bin beats`. Measures the CPU time of this thread,
 //! which is less sensitive to a busy machine. HTTP and messages between cores are not included.
 
-use nacre_bench::alloc::{Counting, live_bytes};
+use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_proto::naming::Instance;
 use nacre_shards::key::{Core, CoreMap, Home, ServiceKey};
 use nacre_shards::message::CoreRequest;
@@ -18,15 +18,14 @@ use nacre_shards::time::Now;
 use nacre_shards::validate::call::{CallContext, accept};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 1_000_000;
-const EACH: usize = 10;
+const INSTANCES_PER_SERVICE: usize = 10;
 /// A heartbeat every 5 s; the wheel advances every 16 ms.
 const PERIOD_MS: u64 = 5_000;
 const STEP_MS: u64 = 16;
 
-/// CPU time of this thread in nanoseconds.
 fn cpu_ns() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
     let ran = stat.split(' ').next().expect("three numbers");
@@ -34,7 +33,7 @@ fn cpu_ns() -> u64 {
 }
 
 fn service(at: usize) -> String {
-    format!("service-{:06}", at / EACH)
+    format!("service-{:06}", at / INSTANCES_PER_SERVICE)
 }
 
 fn ip(at: usize) -> String {
@@ -45,9 +44,9 @@ fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_795_264_929_711 + tick_ms }
 }
 
-fn execute(state: &mut OwnerState, at_ms: u64, order: CheckedCall) {
+fn execute(state: &mut OwnerState, at_ms: u64, call: CheckedCall) {
     let waiter = Waiter::for_ticket(Home(Core(0)), 1);
-    state.handle(now(at_ms), Core(0), CoreRequest::ApiCall { waiter, call: Box::new(order) });
+    state.handle(now(at_ms), Core(0), CoreRequest::ApiCall { waiter, call: Box::new(call) });
 }
 
 fn register(
@@ -82,25 +81,24 @@ fn main() {
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
     // Four rounds of heartbeats, each distributed over the period. Sweeps and heartbeats are
     // measured separately.
-    let (mut beating_ns, mut sweeping_ns, mut beats) = (0, 0, 0);
-    let orders: Vec<CheckedCall> = (0..INSTANCES).map(heartbeat).collect();
+    let (mut heartbeat_ns, mut sweep_ns, mut beats) = (0, 0, 0);
+    let calls: Vec<CheckedCall> = (0..INSTANCES).map(heartbeat).collect();
     let mut next = 0;
     for at_ms in (PERIOD_MS..5 * PERIOD_MS).step_by(STEP_MS as usize) {
         let due = ((at_ms - PERIOD_MS) as usize) * INSTANCES / PERIOD_MS as usize;
-        let batch: Vec<CheckedCall> =
-            (next..due).map(|at| orders[at % INSTANCES].clone()).collect();
+        let batch: Vec<CheckedCall> = (next..due).map(|at| calls[at % INSTANCES].clone()).collect();
         next = due;
         beats += batch.len();
         let started = cpu_ns();
-        batch.into_iter().for_each(|order| execute(&mut state, at_ms, order));
-        let beaten = cpu_ns();
+        batch.into_iter().for_each(|call| execute(&mut state, at_ms, call));
+        let sweep_started = cpu_ns();
         state.handle_timers(now(at_ms));
-        beating_ns += beaten - started;
-        sweeping_ns += cpu_ns() - beaten;
+        heartbeat_ns += sweep_started - started;
+        sweep_ns += cpu_ns() - sweep_started;
     }
-    let census = state.counts();
-    assert_eq!((census.heartbeats, census.timed_out), (INSTANCES, 0), "all of them live");
-    println!("a beat: {} ns, budget 1,000", beating_ns / beats as u64);
-    let per_sweep = sweeping_ns * 15_000 / (4 * PERIOD_MS) / INSTANCES as u64;
+    let counts = state.counts();
+    assert_eq!((counts.heartbeats, counts.timed_out), (INSTANCES, 0), "all of them live");
+    println!("a beat: {} ns, budget 1,000", heartbeat_ns / beats as u64);
+    let per_sweep = sweep_ns * 15_000 / (4 * PERIOD_MS) / INSTANCES as u64;
     println!("a sweep (15 s): {per_sweep} ns an instance, budget 300");
 }

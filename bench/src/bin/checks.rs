@@ -5,7 +5,7 @@
 //! which is less sensitive to a busy machine. Sockets are not included.
 
 use ahash::RandomState;
-use nacre_bench::alloc::{Counting, live_bytes};
+use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_shards::health::check::{Check, ProbeOutcome};
 use nacre_shards::health::policy::Policy;
 use nacre_shards::health::probe::Probe;
@@ -15,18 +15,17 @@ use nacre_shards::owner::checker::{CheckContext, CheckedInstance, Checks};
 use nacre_shards::wheel::{Timer, Wheel};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 100_000;
-const EACH: usize = 10;
+const PER_SERVICE: usize = 10;
 /// The interval at which the reactor advances the wheel: about the width of a bucket.
 const STEP_MS: u64 = 16;
 /// After this time every instance is checked once per second, the interval of instances that
 /// respond quickly.
-const SETTLED_MS: u64 = 20_000;
+const WARM_UP_MS: u64 = 20_000;
 const MEASURED_MS: u64 = 10_000;
 
-/// CPU time of this thread in nanoseconds.
 fn cpu_ns() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
     let ran = stat.split(' ').next().expect("three numbers");
@@ -39,7 +38,7 @@ struct Core {
     switches: Switches,
     policy: Policy,
     started: Vec<Check>,
-    ended: usize,
+    completed: usize,
     updates: usize,
 }
 
@@ -47,7 +46,7 @@ impl Core {
     fn with<T>(
         &mut self,
         now_ms: u64,
-        act: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
+        action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
     ) -> T {
         let mut context = CheckContext {
             now_ms,
@@ -58,7 +57,7 @@ impl Core {
             members: None,
             is_paused: false,
         };
-        act(&mut self.checks, &mut context)
+        action(&mut self.checks, &mut context)
     }
 
     /// One turn of the reactor: starts the checks that are due and returns their results at once.
@@ -71,7 +70,7 @@ impl Core {
         let mut started = std::mem::take(&mut self.started);
         while self.checks.can_start() {
             self.with(now_ms, |checks, context| checks.start(context, &mut started));
-            self.ended += started.len();
+            self.completed += started.len();
             for check in started.drain(..) {
                 let down = check.to.port().is_multiple_of(100);
                 let outcome = if down { ProbeOutcome::Refused } else { ProbeOutcome::Passed };
@@ -91,19 +90,19 @@ fn main() {
         switches: Switches::default(),
         policy: Policy::default(),
         started: Vec::new(),
-        ended: 0,
+        completed: 0,
         updates: 0,
     };
     let named = |at| {
         ServiceKey::new("public", "DEFAULT_GROUP", &format!("service-{at:06}"))
             .expect("a valid name")
     };
-    let services: Vec<ServiceKey> = (0..INSTANCES / EACH).map(named).collect();
+    let services: Vec<ServiceKey> = (0..INSTANCES / PER_SERVICE).map(named).collect();
     let before = live_bytes();
     for at in 0..INSTANCES {
         let ip = format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255);
         let port = 1_000 + (at % 1_000) as i32;
-        let (service, probe) = (&services[at / EACH], Some(Probe::Connect));
+        let (service, probe) = (&services[at / PER_SERVICE], Some(Probe::Connect));
         let (ip, check_port, healthy) = (&*ip, port, true);
         let subject =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 1 };
@@ -111,20 +110,20 @@ fn main() {
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
     let mut now_ms = 0;
-    while now_ms < SETTLED_MS {
+    while now_ms < WARM_UP_MS {
         now_ms += STEP_MS;
         core.step(now_ms);
     }
-    (core.ended, core.updates) = (0, 0);
+    (core.completed, core.updates) = (0, 0);
     let started_ns = cpu_ns();
-    while now_ms < SETTLED_MS + MEASURED_MS {
+    while now_ms < WARM_UP_MS + MEASURED_MS {
         now_ms += STEP_MS;
         core.step(now_ms);
     }
     let spent_ns = cpu_ns() - started_ns;
-    let sweeps = core.ended as f64 / INSTANCES as f64;
+    let sweeps = core.completed as f64 / INSTANCES as f64;
     assert!(sweeps > 8.0, "all are asked about once a second: {sweeps}");
     assert!(core.updates > 0, "those that are down are said to be");
     println!("{sweeps:.1} sweeps in {} s", MEASURED_MS / 1_000);
-    println!("a check: {} ns, budget 2,000", spent_ns / core.ended as u64);
+    println!("a check: {} ns, budget 2,000", spent_ns / core.completed as u64);
 }

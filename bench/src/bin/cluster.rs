@@ -29,29 +29,29 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 struct Node {
     child: Child,
     binary: PathBuf,
-    folder: PathBuf,
+    dir: PathBuf,
     port: u16,
 }
 
 impl Node {
-    fn start(binary: &Path, folder: &Path, port: u16) -> Result<Self> {
+    fn start(binary: &Path, dir: &Path, port: u16) -> Result<Self> {
         let members = PORTS.map(|port| format!("127.0.0.1:{port}")).join(",");
-        let log = fs::File::options().create(true).append(true).open(folder.join("log"))?;
+        let log = fs::File::options().create(true).append(true).open(dir.join("log"))?;
         let child = Command::new(binary)
             .args(["--host", "127.0.0.1", "--port", &port.to_string(), "--data"])
-            .arg(folder.join(port.to_string()))
+            .arg(dir.join(port.to_string()))
             .args(["-D", "nacos.deployment.type=server"])
             .args(["-D", &format!("nacos.member.list={members}")])
             .args(["-D", "nacre.cluster.secret=only for this measurement"])
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()?;
-        Ok(Self { child, binary: binary.to_owned(), folder: folder.to_owned(), port })
+        Ok(Self { child, binary: binary.to_owned(), dir: dir.to_owned(), port })
     }
 
     fn is_ready(&self) -> bool {
         http_request(self.port, "GET /nacos/v3/console/health/readiness")
-            .is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
+            .is_some_and(|response| response.starts_with("HTTP/1.1 200"))
     }
 
     fn kill(&mut self) -> Result<()> {
@@ -77,15 +77,15 @@ fn http_request(port: u16, request: &str) -> Option<String> {
     Some(response)
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) -> Result<Duration> {
-    let began = Instant::now();
-    while !holds() {
-        if began.elapsed() > TIMEOUT {
+fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Result<Duration> {
+    let started = Instant::now();
+    while !condition() {
+        if started.elapsed() > TIMEOUT {
             return Err(format!("never: {what}").into());
         }
         std::thread::sleep(Duration::from_millis(1));
     }
-    Ok(began.elapsed())
+    Ok(started.elapsed())
 }
 
 fn connect(number: usize) -> Result<Client> {
@@ -94,7 +94,7 @@ fn connect(number: usize) -> Result<Client> {
 }
 
 /// Time from the call that changes an instance until the last of all watchers is notified.
-fn changes() -> Result<()> {
+fn measure_push_latency() -> Result<()> {
     let service = ServiceName::public("measured");
     let providers = (0..PROVIDERS).map(|number| {
         let client = connect(usize::from(number))?;
@@ -108,17 +108,17 @@ fn changes() -> Result<()> {
     }
     let mut times = Vec::new();
     for port in 1..=CHANGES {
-        let began = Instant::now();
+        let started = Instant::now();
         providers[0].register(&service, &instance("10.0.0.0", 1_000 + port, &[]))?;
-        let wanted = format!("\"port\":{}", 1_000 + port);
-        let mut last = began;
+        let expected = format!("\"port\":{}", 1_000 + port);
+        let mut last = started;
         for watcher in &watchers {
             let push = watcher.wait_push(TIMEOUT, "the change", |push| {
-                String::from_utf8_lossy(&push.body).contains(&wanted)
+                String::from_utf8_lossy(&push.body).contains(&expected)
             })?;
             last = last.max(push.at);
         }
-        times.push(last - began);
+        times.push(last - started);
     }
     times.sort_unstable();
     let [half, most] = [50, 99].map(|percent| times[times.len() * percent / 100]);
@@ -131,18 +131,18 @@ fn changes() -> Result<()> {
 /// The longest time without an acknowledged write while `victim` is killed.
 fn longest_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
     let ports: Vec<u16> = PORTS.iter().copied().filter(|port| *port != PORTS[victim]).collect();
-    let is_over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
             let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
             for number in 0_u64.. {
-                if is_over.load(Ordering::Relaxed) {
+                if stop.load(Ordering::Relaxed) {
                     break;
                 }
                 let port = ports[number as usize % ports.len()];
                 let path = "/nacos/v1/cs/configs?dataId=measured&group=g&content=";
-                let answer = http_request(port, &format!("POST {path}{number}"));
-                if answer.is_some_and(|answer| answer.ends_with("\r\n\r\ntrue")) {
+                let response = http_request(port, &format!("POST {path}{number}"));
+                if response.is_some_and(|response| response.ends_with("\r\n\r\ntrue")) {
                     longest = longest.max(last.elapsed());
                     last = Instant::now();
                 }
@@ -152,30 +152,30 @@ fn longest_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
         std::thread::sleep(Duration::from_secs(1));
         nodes[victim].kill()?;
         std::thread::sleep(Duration::from_secs(5));
-        is_over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
         writer.join().map_err(|_| "the writer panicked".into())
     })
 }
 
 fn main() -> Result<()> {
     let binary = std::env::args().nth(1).ok_or("usage: cluster PATH-OF-NACRE")?;
-    let folder = std::env::temp_dir().join(format!("nacre-cluster-{}", std::process::id()));
-    fs::create_dir_all(&folder)?;
-    let start = |port| Node::start(Path::new(&binary), &folder, port);
+    let dir = std::env::temp_dir().join(format!("nacre-cluster-{}", std::process::id()));
+    fs::create_dir_all(&dir)?;
+    let start = |port| Node::start(Path::new(&binary), &dir, port);
     let mut nodes = PORTS.into_iter().map(start).collect::<Result<Vec<_>>>()?;
-    let took = until("all nodes serve", || nodes.iter().all(Node::is_ready))?;
+    let took = wait_until("all nodes serve", || nodes.iter().all(Node::is_ready))?;
     println!("three new nodes serve after {took:?}");
-    changes()?;
+    measure_push_latency()?;
     for victim in 0..nodes.len() {
         let gap = longest_gap(&mut nodes, victim)?;
         let node = &nodes[victim];
-        nodes[victim] = Node::start(&node.binary, &node.folder, node.port)?;
-        let took = until("it serves again", || nodes[victim].is_ready())?;
+        nodes[victim] = Node::start(&node.binary, &node.dir, node.port)?;
+        let took = wait_until("it serves again", || nodes[victim].is_ready())?;
         println!(
             "node {victim} killed: longest gap between writes {gap:?}; serves {took:?} after its start"
         );
     }
     drop(nodes);
-    fs::remove_dir_all(&folder)?;
+    fs::remove_dir_all(&dir)?;
     Ok(())
 }

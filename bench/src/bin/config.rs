@@ -5,7 +5,7 @@
 //! planned total of 25, a query ≤ 1 µs of 2.5, memory ≤ 1.6 × content of the 2 that the whole
 //! process may have.
 
-use nacre_bench::alloc::{Counting, live_bytes};
+use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_proto::request::{Kind, Request};
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
@@ -22,7 +22,7 @@ use std::hint::black_box;
 use std::sync::{Arc, LazyLock};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const CONFIGS: usize = 100_000;
 /// Commands that are applied before the readers' tables are swapped, as in one log entry.
@@ -50,7 +50,6 @@ fn command(at: usize, version: usize) -> bytes::Bytes {
     command.expect("a good publish")
 }
 
-/// CPU time of this thread in microseconds.
 fn cpu_us() -> f64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
     let ran = stat.split(' ').next().expect("three numbers");

@@ -3,7 +3,7 @@
 //! `cargo run --profile dist -p nacre-bench --bin naming`. Measures the CPU time of this thread,
 //! which is less sensitive to a busy machine. Parsing and messages between cores are not included.
 
-use nacre_bench::alloc::{Counting, allocations, live_bytes};
+use nacre_bench::alloc::{CountingAllocator, allocations, live_bytes};
 use nacre_proto::naming::{Instance, InstanceRequest, ServiceQueryRequest};
 use nacre_shards::home::requests::instance::InstanceOp;
 use nacre_shards::home::requests::{instance, service_list, service_query};
@@ -11,7 +11,7 @@ use nacre_shards::key::{ConnKey, Core, CoreMap, Home, ServiceKey};
 use nacre_shards::message::checked_call::CheckedCall;
 use nacre_shards::message::effect::Effect;
 use nacre_shards::message::waiter::{QueryPurpose, Waiter};
-use nacre_shards::message::{CoreRequest, ResponseWriter};
+use nacre_shards::message::{CoreRequest, ResponseEncoder};
 use nacre_shards::naming::fuzzy::Watch;
 use nacre_shards::naming::host::IdGenerator;
 use nacre_shards::naming::rules::NamingSettings;
@@ -20,14 +20,13 @@ use nacre_shards::time::Now;
 use std::hint::black_box;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 64_000;
 const MAP: CoreMap = CoreMap { cores: 1 };
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
-/// A shard with so many instances per service.
-struct World {
+struct Fixture {
     state: OwnerState,
     rules: NamingSettings,
     ids: IdGenerator,
@@ -37,7 +36,7 @@ struct World {
     bytes_before: usize,
 }
 
-impl World {
+impl Fixture {
     fn new(instances_each: usize) -> Self {
         let address = |at: usize| format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255);
         let rules = NamingSettings::default();
@@ -88,7 +87,7 @@ impl World {
     }
 
     /// Delivers new service names to the directory, which is on this core as well.
-    fn settle(&mut self) {
+    fn flush_directory(&mut self) {
         let mut out = vec![];
         while self.state.pending() {
             self.state.drain(NOW, &mut SendCredit::unbounded(1), &mut out);
@@ -102,14 +101,14 @@ impl World {
 
     fn list(&mut self, at: usize) {
         let pages = self.names.len() / 10;
-        let order = CheckedCall::Names {
+        let call = CheckedCall::Names {
             namespace: "public".into(),
             group: "DEFAULT_GROUP".into(),
             page_no: (at * 7 % pages + 1) as i64,
             page_size: 10,
         };
-        let (order, write) = (Box::new(order), ResponseWriter(service_list::response));
-        let core_request = CoreRequest::Read { waiter: waiter(1), call: order, write };
+        let (call, write) = (Box::new(call), ResponseEncoder(service_list::response));
+        let core_request = CoreRequest::Read { waiter: waiter(1), call, write };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -135,7 +134,6 @@ fn waiter(at: usize) -> Waiter {
     Waiter { conn, stream: 1 }
 }
 
-/// CPU time of this thread in nanoseconds.
 fn cpu_ns() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
     let ran = stat.split(' ').next().expect("three numbers");
@@ -157,35 +155,35 @@ fn measure(what: &str, budget_ns: u64, times: usize, mut run: impl FnMut(usize))
 fn main() {
     for instances_each in [1, 10] {
         println!("{INSTANCES} instances, {instances_each} a service");
-        let mut world = World::new(instances_each);
-        measure("register, first", 3_000, INSTANCES, |at| world.register(at, "1"));
-        let published = world.bytes();
-        world.settle();
-        let listed = world.bytes();
-        measure("register, changed metadata", 1_500, INSTANCES, |at| world.register(at, "2"));
-        let services = world.names.len();
+        let mut fixture = Fixture::new(instances_each);
+        measure("register, first", 3_000, INSTANCES, |at| fixture.register(at, "1"));
+        let published = fixture.bytes();
+        fixture.flush_directory();
+        let listed = fixture.bytes();
+        measure("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
+        let services = fixture.names.len();
         let cold = 1_500 + 300 * instances_each as u64;
-        measure("query, first after a change", cold, services, |at| world.query(at));
-        measure("query, all services in turn", 1_500, services, |at| world.query(at));
-        measure("query, a hundred services", 500, INSTANCES, |at| world.query(at % 100));
-        let viewed = world.bytes();
-        measure("list, page of 10 anywhere", 2_000, 20_000, |at| world.list(at));
+        measure("query, first after a change", cold, services, |at| fixture.query(at));
+        measure("query, all services in turn", 1_500, services, |at| fixture.query(at));
+        measure("query, a hundred services", 500, INSTANCES, |at| fixture.query(at % 100));
+        let viewed = fixture.bytes();
+        measure("list, page of 10 anywhere", 2_000, 20_000, |at| fixture.list(at));
         let scan = 60 * services as u64;
         measure("watch, a suffix nobody has", scan, 20, |at| {
-            world.watch(at, &format!("public>>*>>*xyz{at}"));
+            fixture.watch(at, &format!("public>>*>>*xyz{at}"));
         });
-        measure("withdraw", 1_500, INSTANCES, |at| world.withdraw(at));
+        measure("withdraw", 1_500, INSTANCES, |at| fixture.withdraw(at));
         println!(
             "bytes an instance: {published} published, {listed} listed, {viewed} with views\n"
         );
     }
-    let mut world = World::new(INSTANCES);
+    let mut fixture = Fixture::new(INSTANCES);
     println!("{INSTANCES} instances of one service");
-    measure("register, first", 1_500, INSTANCES, |at| world.register(at, "1"));
-    measure("register, changed metadata", 1_500, INSTANCES, |at| world.register(at, "2"));
+    measure("register, first", 1_500, INSTANCES, |at| fixture.register(at, "1"));
+    measure("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
     let view = 200 * INSTANCES as u64;
     measure("register and query: the whole list anew", view, 10, |at| {
-        world.register(at, "3");
-        world.query(0);
+        fixture.register(at, "3");
+        fixture.query(0);
     });
 }

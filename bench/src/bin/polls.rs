@@ -10,13 +10,11 @@ use std::time::{Duration, Instant};
 const DATA_ID: &str = "polled";
 const GROUP: &str = "DEFAULT_GROUP";
 
-/// How long the server may hold a poll.
-const HELD_MS: u32 = 120_000;
+const POLL_TIMEOUT_MS: u32 = 120_000;
 
 /// Polls that end before the measurement, so that only the memory of each further poll is counted.
 const WARM_UP: usize = 1_000;
 
-/// Timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() -> Result<()> {
@@ -36,20 +34,19 @@ fn main() -> Result<()> {
         // then.
         publish(address, "first")?;
         let bytes = resident_bytes(pid)?.saturating_sub(before) / round as u64;
-        let begun = now();
+        let started = now();
         publish(address, &format!("of round {round}"))?;
         let mut wrong = 0;
         for held in &mut held {
             wrong += usize::from(!read_response(held)?.contains(DATA_ID));
         }
-        let last = begun.elapsed();
+        let last = started.elapsed();
         println!("{round} polls: {bytes} B each, all answered after {last:?}, {wrong} wrongly");
         publish(address, "first")?;
     }
     Ok(())
 }
 
-/// The clock that this program measures with.
 #[allow(clippy::disallowed_methods)]
 fn now() -> Instant {
     Instant::now()
@@ -70,8 +67,8 @@ fn post(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream
 fn publish(address: &str, content: &str) -> Result<()> {
     let body = format!("dataId={DATA_ID}&group={GROUP}&content={}", content.replace(' ', "+"));
     let mut stream = post(address, "/nacos/v1/cs/configs", "", &body)?;
-    let answer = read_response(&mut stream)?;
-    if answer.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(answer)) }
+    let response = read_response(&mut stream)?;
+    if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(response)) }
 }
 
 /// Opens a poll that has the md5 of the first content, so it waits.
@@ -79,7 +76,7 @@ fn poll(address: &str) -> Result<TcpStream> {
     // md5 of "first".
     const MD5: &str = "8b04d5e3775d298e78455efc5ca404d5";
     let body = format!("Listening-Configs={DATA_ID}%02{GROUP}%02{MD5}%01");
-    let header = format!("Long-Pulling-Timeout: {HELD_MS}\r\n");
+    let header = format!("Long-Pulling-Timeout: {POLL_TIMEOUT_MS}\r\n");
     post(address, "/nacos/v1/cs/configs/listener", &header, &body)
 }
 

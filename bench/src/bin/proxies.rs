@@ -4,7 +4,7 @@
 //!     proxies HTTP_ADDRESS PID SERVICES whole|delta
 
 use nacre_client::clock::now;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::raw::RawError;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::discovery::{
@@ -16,7 +16,7 @@ use std::io::{Error, Read, Result, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-const WHOLE: &str =
+const SOTW: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const DELTA: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
@@ -27,36 +27,35 @@ const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoa
 const STREAMS: [usize; 4] = [1, 10, 100, 1_000];
 /// Changes that are measured with each number of streams.
 const CHANGES: u32 = 50;
-/// Timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A stream that is idle for this long has delivered everything.
 const IDLE_TIME: Duration = Duration::from_millis(300);
 
-/// A stream of one of the two protocols, which has all clusters and their endpoints.
+/// A state-of-the-world (SotW) or delta stream, subscribed to all clusters and their endpoints.
 enum Stream {
-    Whole(Messages<DiscoveryResponse>, Vec<String>),
-    Delta(Messages<DeltaDiscoveryResponse>),
+    Sotw(GrpcStream<DiscoveryResponse>, Vec<String>),
+    Delta(GrpcStream<DeltaDiscoveryResponse>),
 }
 
-fn other(error: RawError) -> Error {
+fn io_error(error: RawError) -> Error {
     Error::other(error.to_string())
 }
 
 impl Stream {
     fn open(addr: SocketAddr, is_delta: bool) -> Result<Self> {
-        let stream = if is_delta { Self::open_delta(addr) } else { Self::open_whole(addr) };
-        stream.map_err(other)
+        let stream = if is_delta { Self::open_delta(addr) } else { Self::open_sotw(addr) };
+        stream.map_err(io_error)
     }
 
-    fn open_whole(addr: SocketAddr) -> std::result::Result<Self, RawError> {
-        let mut messages = Messages::<DiscoveryResponse>::open(addr, WHOLE, &[], TIMEOUT)?;
+    fn open_sotw(addr: SocketAddr) -> std::result::Result<Self, RawError> {
+        let mut messages = GrpcStream::<DiscoveryResponse>::open(addr, SOTW, &[], TIMEOUT)?;
         let type_url = CLUSTERS.to_owned();
         messages.send(&DiscoveryRequest { type_url, ..DiscoveryRequest::default() })?;
         let clusters = messages.next(TIMEOUT)?;
         let names = clusters.resources.iter().map(|any| name(&any.value)).collect();
-        let mut stream = Self::Whole(messages, names);
-        stream.accept_whole(&clusters)?;
-        if let Self::Whole(messages, names) = &mut stream {
+        let mut stream = Self::Sotw(messages, names);
+        stream.ack_sotw(&clusters)?;
+        if let Self::Sotw(messages, names) = &mut stream {
             messages.send(&DiscoveryRequest {
                 type_url: ENDPOINTS.to_owned(),
                 resource_names: names.clone(),
@@ -66,8 +65,8 @@ impl Stream {
         Ok(stream)
     }
 
-    fn accept_whole(&mut self, response: &DiscoveryResponse) -> std::result::Result<(), RawError> {
-        let Self::Whole(messages, names) = self else { return Ok(()) };
+    fn ack_sotw(&mut self, response: &DiscoveryResponse) -> std::result::Result<(), RawError> {
+        let Self::Sotw(messages, names) = self else { return Ok(()) };
         messages.send(&DiscoveryRequest {
             version_info: response.version_info.clone(),
             response_nonce: response.nonce.clone(),
@@ -78,38 +77,42 @@ impl Stream {
     }
 
     fn open_delta(addr: SocketAddr) -> std::result::Result<Self, RawError> {
-        let mut messages = Messages::<DeltaDiscoveryResponse>::open(addr, DELTA, &[], TIMEOUT)?;
+        let mut messages = GrpcStream::<DeltaDiscoveryResponse>::open(addr, DELTA, &[], TIMEOUT)?;
         let type_url = CLUSTERS.to_owned();
         messages.send(&DeltaDiscoveryRequest { type_url, ..DeltaDiscoveryRequest::default() })?;
         let clusters = messages.next(TIMEOUT)?;
-        accept_delta(&mut messages, &clusters)?;
+        ack_delta(&mut messages, &clusters)?;
         messages.send(&DeltaDiscoveryRequest {
             type_url: ENDPOINTS.to_owned(),
-            resource_names_subscribe: clusters.resources.into_iter().map(|of| of.name).collect(),
+            resource_names_subscribe: clusters
+                .resources
+                .into_iter()
+                .map(|item| item.name)
+                .collect(),
             ..DeltaDiscoveryRequest::default()
         })?;
         Ok(Self::Delta(messages))
     }
 
-    /// Reads and accepts the next response. Returns the number of its resources.
+    /// Reads and acknowledges the next response. Returns the number of its resources.
     fn next(&mut self, timeout: Duration) -> std::result::Result<usize, RawError> {
         match self {
-            Self::Whole(messages, _) => {
+            Self::Sotw(messages, _) => {
                 let response = messages.next(timeout)?;
-                self.accept_whole(&response)?;
+                self.ack_sotw(&response)?;
                 Ok(response.resources.len())
             }
             Self::Delta(messages) => {
                 let response = messages.next(timeout)?;
-                accept_delta(messages, &response)?;
+                ack_delta(messages, &response)?;
                 Ok(response.resources.len())
             }
         }
     }
 }
 
-fn accept_delta(
-    messages: &mut Messages<DeltaDiscoveryResponse>,
+fn ack_delta(
+    messages: &mut GrpcStream<DeltaDiscoveryResponse>,
     response: &DeltaDiscoveryResponse,
 ) -> std::result::Result<(), RawError> {
     messages.send(&DeltaDiscoveryRequest {
@@ -123,8 +126,7 @@ fn name(cluster: &[u8]) -> String {
     Cluster::decode(cluster).map(|cluster| cluster.name).unwrap_or_default()
 }
 
-/// Gives the one instance of a service another weight.
-fn change(http: SocketAddr, service: usize, weight: u32) -> Result<()> {
+fn set_weight(http: SocketAddr, service: usize, weight: u32) -> Result<()> {
     let instance = format!("serviceName=s{service}&ip=127.0.0.1&port=80&ephemeral=false");
     let mut stream = TcpStream::connect(http)?;
     let head = "Host: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
@@ -168,28 +170,28 @@ fn main() -> Result<()> {
             let mut stream = Stream::open(grpc, protocol == "delta")?;
             let mut endpoints = 0;
             while endpoints < services {
-                endpoints += stream.next(TIMEOUT).map_err(other)?;
+                endpoints += stream.next(TIMEOUT).map_err(io_error)?;
             }
             streams.push(stream);
         }
         let each = resident_bytes(pid)?.saturating_sub(before) / (wanted - had) as u64;
         // The initial responses of a stream must not count as a change.
         while streams[wanted - 1].next(IDLE_TIME).is_ok() {}
-        let (began, cpu) = (now(), cpu_ns(pid)?);
+        let (started, cpu) = (now(), cpu_ns(pid)?);
         let (mut slowest, mut behind) = (Duration::ZERO, Duration::ZERO);
-        for turn in 0..CHANGES {
+        for round in 0..CHANGES {
             weight = weight % 100 + 1;
-            let began = now();
-            change(http, turn as usize * 7 % services, weight + 1)?;
+            let started = now();
+            set_weight(http, round as usize * 7 % services, weight + 1)?;
             let accepted = now();
             for stream in &mut streams {
-                let resources = stream.next(TIMEOUT).map_err(other)?;
+                let resources = stream.next(TIMEOUT).map_err(io_error)?;
                 assert_eq!(resources, 1, "a change is one resource");
             }
-            slowest = slowest.max(began.elapsed());
+            slowest = slowest.max(started.elapsed());
             behind = behind.max(accepted.elapsed());
         }
-        let (time, cpu) = (began.elapsed() / CHANGES, (cpu_ns(pid)? - cpu) / u64::from(CHANGES));
+        let (time, cpu) = (started.elapsed() / CHANGES, (cpu_ns(pid)? - cpu) / u64::from(CHANGES));
         println!(
             "{protocol}, {wanted} streams: a change takes {} us CPU and {time:?} until the last \
              has it (max {slowest:?}, {behind:?} after its answer); a stream {} KB",

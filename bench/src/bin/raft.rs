@@ -102,19 +102,19 @@ fn cpu() -> Duration {
     Duration::from_millis((ticks(11) + ticks(12)) * 10)
 }
 
-fn fdatasync_us(folder: &Path, times: usize, pause: Duration) -> Histogram<u64> {
-    let path = folder.join("fsync.probe");
+fn fdatasync_us(dir: &Path, times: usize, pause: Duration) -> Histogram<u64> {
+    let path = dir.join("fsync.probe");
     let file = File::create(&path).expect("a file to sync");
-    let mut took = Histogram::new(3).expect("three digits");
+    let mut latencies = Histogram::new(3).expect("three digits");
     for at in 0..times {
         thread::sleep(pause);
         let start = now();
         file.write_all_at(&[at as u8; FSYNC_BYTES], (at % 64 * FSYNC_BYTES) as u64).expect("write");
         file.sync_data().expect("fsync");
-        took.record(start.elapsed().as_micros() as u64).expect("in range");
+        latencies.record(start.elapsed().as_micros() as u64).expect("in range");
     }
     let _ = fs::remove_file(&path);
-    took
+    latencies
 }
 
 async fn many_in_flight(group: &Group<Configs>, seconds: u64) {
@@ -178,8 +178,8 @@ async fn one_in_flight(group: &Group<Configs>, seconds: u64) -> Histogram<u64> {
     took
 }
 
-fn start(folder: &Path) -> Disk {
-    Disk::start(Arc::new(Directory::new(folder).expect("a folder"))).expect("threads")
+fn start(dir: &Path) -> Disk {
+    Disk::start(Arc::new(Directory::new(dir).expect("a folder"))).expect("threads")
 }
 
 fn on_a_core<T: Send + 'static, F: Future<Output = T> + 'static>(
@@ -191,73 +191,73 @@ fn on_a_core<T: Send + 'static, F: Future<Output = T> + 'static>(
         .expect("an executor that ends")
 }
 
-fn show(what: &str, took: &Histogram<u64>) {
+fn print_latencies(what: &str, latencies: &Histogram<u64>) {
     println!(
         "{what}: p50 {} us, p99 {} us, {} times",
-        took.value_at_quantile(0.5),
-        took.value_at_quantile(0.99),
-        took.len()
+        latencies.value_at_quantile(0.5),
+        latencies.value_at_quantile(0.99),
+        latencies.len()
     );
 }
 
-fn show_fdatasync(folder: &Path, when: &str) {
-    let took = fdatasync_us(folder, FSYNCS, Duration::ZERO);
-    show(&format!("fdatasync of 4 KiB, {when}"), &took);
-    let took = fdatasync_us(folder, PACED_FSYNCS, PAUSE);
-    show(&format!("fdatasync of 4 KiB, 50/s, {when}"), &took);
+fn print_fdatasync(dir: &Path, when: &str) {
+    let took = fdatasync_us(dir, FSYNCS, Duration::ZERO);
+    print_latencies(&format!("fdatasync of 4 KiB, {when}"), &took);
+    let took = fdatasync_us(dir, PACED_FSYNCS, PAUSE);
+    print_latencies(&format!("fdatasync of 4 KiB, 50/s, {when}"), &took);
 }
 
 fn main() {
     let mut arguments = std::env::args().skip(1);
-    let Some(folder) = arguments.next() else {
+    let Some(dir) = arguments.next() else {
         eprintln!("raft FOLDER [SECONDS]: measures in FOLDER/raft-bench, which is removed after");
         std::process::exit(2);
     };
     let seconds = arguments.next().map_or(10, |text| text.parse().expect("whole seconds"));
     if arguments.next().is_some() {
-        write(Path::new(&folder), seconds);
+        write(Path::new(&dir), seconds);
     }
-    let folder = Path::new(&folder).join("raft-bench");
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("a folder");
-    show_fdatasync(&folder, "before");
+    let dir = Path::new(&dir).join("raft-bench");
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).expect("a folder");
+    print_fdatasync(&dir, "before");
     // A separate process, which ends without an orderly stop and leaves only its files.
     let mut child = Command::new(std::env::current_exe().expect("this program"));
-    child.arg(&folder).arg(seconds.to_string()).arg("write");
+    child.arg(&dir).arg(seconds.to_string()).arg("write");
     assert!(child.status().expect("it runs").success());
-    show_fdatasync(&folder, "after");
-    restart(&folder);
-    let _ = fs::remove_dir_all(&folder);
+    print_fdatasync(&dir, "after");
+    restart(&dir);
+    let _ = fs::remove_dir_all(&dir);
 }
 
 /// Writes, then ends as if it had been killed.
-fn write(folder: &Path, seconds: u64) -> ! {
-    let begun = now();
-    let disk = start(folder);
+fn write(dir: &Path, seconds: u64) -> ! {
+    let started = now();
+    let disk = start(dir);
     on_a_core(move || async move {
         let group = Group::open(disk, Settings::default(), Configs::default()).await;
         let group = group.expect("a fresh group");
-        println!("start on an empty folder: {:.1} ms", begun.elapsed().as_secs_f64() * 1e3);
-        show("one in flight", &one_in_flight(&group, seconds.min(5)).await);
+        println!("start on an empty folder: {:.1} ms", started.elapsed().as_secs_f64() * 1e3);
+        print_latencies("one in flight", &one_in_flight(&group, seconds.min(5)).await);
         many_in_flight(&group, seconds).await;
-        let counted = group.status().counters;
-        let (log, state) = (counted.log_file_bytes >> 20, counted.state_file_bytes >> 20);
+        let counters = group.status().counters;
+        let (log, state) = (counters.log_file_bytes >> 20, counters.state_file_bytes >> 20);
         println!("files: log.wal {log} MiB, state.redb {state} MiB");
     });
     std::process::exit(0)
 }
 
-fn restart(folder: &Path) {
-    let (begun, begun_cpu) = (now(), cpu());
-    let disk = start(folder);
+fn restart(dir: &Path) {
+    let (started, start_cpu) = (now(), cpu());
+    let disk = start(dir);
     on_a_core(move || async move {
         let group = Group::open(disk, Settings::default(), Configs::default()).await;
         let group = group.expect("what a kill leaves");
         println!(
             "start after a kill, {} configs: {:.0} ms, {} ms of CPU",
             group.with(|configs| configs.contents.len()),
-            begun.elapsed().as_secs_f64() * 1e3,
-            (cpu() - begun_cpu).as_millis(),
+            started.elapsed().as_secs_f64() * 1e3,
+            (cpu() - start_cpu).as_millis(),
         );
         group.stop().await;
     });

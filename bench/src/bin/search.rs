@@ -8,7 +8,7 @@
 //! services ≤ 1 ms.
 
 use ahash::RandomState;
-use nacre_bench::alloc::{Counting, live_bytes};
+use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Variant, VariantDraft};
 use nacre_shards::config::md5::Md5;
@@ -23,7 +23,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const CONFIGS: usize = 1_000_000;
 const GROUPS: usize = 100;
@@ -48,7 +48,6 @@ fn entry(at: usize, md5: Md5) -> Arc<Entry> {
     Arc::new(Entry { key: key(at), formal: Some(Variant::new(&draft, None)), grays: [].into() })
 }
 
-/// CPU time of this thread in microseconds.
 fn cpu_us() -> f64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
     let ran = stat.split(' ').next().expect("three numbers");
@@ -57,18 +56,18 @@ fn cpu_us() -> f64 {
 
 /// CPU time per call of `work` in microseconds: mean, median, 99th percentile, maximum. If the
 /// kernel counts in ticks of 4 ms, only the mean is meaningful for short calls.
-fn measure(name: &str, turns: usize, mut work: impl FnMut(usize)) {
-    let mut took: Vec<f64> = (0..turns)
-        .map(|turn| {
+fn measure(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
+    let mut took: Vec<f64> = (0..rounds)
+        .map(|round| {
             let before = cpu_us();
-            work(turn);
+            work(round);
             cpu_us() - before
         })
         .collect();
-    let mean = took.iter().sum::<f64>() / turns as f64;
+    let mean = took.iter().sum::<f64>() / rounds as f64;
     took.sort_by(f64::total_cmp);
-    let at = |share: usize| took[(turns * share / 100).min(turns - 1)];
-    let (half, most, longest) = (at(50), at(99), took[turns - 1]);
+    let at = |share: usize| took[(rounds * share / 100).min(rounds - 1)];
+    let (half, most, longest) = (at(50), at(99), took[rounds - 1]);
     println!("{name:<40} mean {mean:>7.0} p50 {half:>7.0} p99 {most:>7.0} max {longest:>7.0} µs");
 }
 
@@ -95,13 +94,13 @@ fn filter(data_id: &str, group: &str) -> Filter {
     }
 }
 
-/// Memory and time of a list of so many names.
+/// Measures the memory and the merge time of a list of `CONFIGS` names.
 fn names_cost(what: &str, key: impl Fn(usize) -> ConfigKey) {
     let bytes = live_bytes();
     let all = (0..CONFIGS).map(|at| (key(at), true)).collect();
     let (mut names, before) = (Names::default(), cpu_us());
     // Includes the time to free the keys.
-    names.change(all);
+    names.apply_changes(all);
     let took_ms = (cpu_us() - before) / 1_000.0;
     println!("{what}: {} bytes each; merged in {took_ms:.0} ms", (live_bytes() - bytes) / CONFIGS);
 }
@@ -147,11 +146,11 @@ fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) 
 fn main() {
     services();
     let tables = Tables::default();
-    let mut working = TablesWriter::default();
+    let mut writer = TablesWriter::default();
     let md5 = Md5::digest("some.key=and.its.value");
-    (0..CONFIGS).for_each(|at| working.put(entry(at, md5)));
+    (0..CONFIGS).for_each(|at| writer.put(entry(at, md5)));
     let before = cpu_us();
-    working.publish(&tables);
+    writer.publish(&tables);
     println!("{CONFIGS} configs shown for the first time: {:.0} ms", (cpu_us() - before) / 1_000.0);
     names_cost("names that begin alike", key);
     names_cost("names without any order", |at| {
@@ -191,17 +190,17 @@ fn main() {
         let longest_us = std::cell::Cell::new(0.0);
         measure(&format!("{data_id} in {group}, every name looked at"), 20, |_| {
             let page = 0..SIZE;
-            let sieve = NameScan::new(&filter, &tables, ROWS_ORDERED_MAX, page);
-            let mut sieve = sieve.expect("names alone decide");
+            let scan = NameScan::new(&filter, &tables, ROWS_ORDERED_MAX, page);
+            let mut scan = scan.expect("names alone decide");
             loop {
                 let before = cpu_us();
-                let done = sieve.step(STEP_NAMES);
+                let done = scan.step(STEP_NAMES);
                 longest_us.set(f64::max(longest_us.get(), cpu_us() - before));
                 if done {
                     break;
                 }
             }
-            black_box((sieve.total(), sieve.into_result()));
+            black_box((scan.total(), scan.into_result()));
         });
         println!("{:<46} {:>13.0} µs", "its longest step", longest_us.get());
     }
@@ -211,7 +210,7 @@ fn main() {
         assert_eq!(walk.total(), 0);
     });
     measure("one more name, shown", 500, |turn| {
-        working.put(entry(CONFIGS + turn, md5));
-        working.publish(&tables);
+        writer.put(entry(CONFIGS + turn, md5));
+        writer.publish(&tables);
     });
 }

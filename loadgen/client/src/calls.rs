@@ -10,10 +10,9 @@ use nacre_proto::client::response::{
     BatchInstanceResponse, HealthCheckResponse, InstanceResponse, NamingFuzzyWatchResponse,
     QueryServiceResponse, ServiceListResponse, SubscribeServiceResponse,
 };
-use nacre_proto::client::{Instance, Map, Named, ServiceInfo};
+use nacre_proto::client::{Instance, Map, NamedMessage, ServiceInfo};
 use std::time::Duration;
 
-/// Identifies a service: namespace, group and plain name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServiceName {
     pub namespace: String,
@@ -43,7 +42,6 @@ pub fn addresses(info: &ServiceInfo) -> Vec<String> {
 }
 
 impl Client {
-    /// Sends a `HealthCheckRequest`.
     pub fn health_check(&self) -> Result<(), ClientError> {
         self.call::<HealthCheckResponse, _>(&HealthCheckRequest::default()).map(drop)
     }
@@ -80,7 +78,11 @@ impl Client {
     }
 
     /// Registers the whole list for this connection and replaces its previous one.
-    pub fn batch(&self, service: &ServiceName, instances: &[Instance]) -> Result<(), ClientError> {
+    pub fn batch_register(
+        &self,
+        service: &ServiceName,
+        instances: &[Instance],
+    ) -> Result<(), ClientError> {
         let request = BatchInstanceRequest {
             namespace: Some(service.namespace.clone()),
             service_name: Some(service.name.clone()),
@@ -101,7 +103,6 @@ impl Client {
         self.subscription(service, clusters, true)
     }
 
-    /// Ends the subscription.
     pub fn unsubscribe(
         &self,
         service: &ServiceName,
@@ -128,7 +129,6 @@ impl Client {
         response.service_info.ok_or(ClientError::Missing("serviceInfo"))
     }
 
-    /// Sends a `ServiceQueryRequest`.
     pub fn query(
         &self,
         service: &ServiceName,
@@ -179,7 +179,6 @@ impl Client {
         self.fuzzy(pattern, known, initializing, "WATCH")
     }
 
-    /// Ends a fuzzy watch.
     pub fn fuzzy_cancel(&self, pattern: &str) -> Result<(), ClientError> {
         self.fuzzy(pattern, &[], false, "CANCEL_WATCH")
     }
@@ -202,16 +201,16 @@ impl Client {
         self.call::<NamingFuzzyWatchResponse, _>(&request).map(drop)
     }
 
-    /// Takes pushes until a `NotifySubscriberRequest` satisfies `wanted`; drops all others.
+    /// Consumes pushes until a `NotifySubscriberRequest` satisfies `predicate`; drops all others.
     pub fn wait_service(
         &self,
         timeout: Duration,
-        mut wanted: impl FnMut(&ServiceInfo) -> bool,
+        mut predicate: impl FnMut(&ServiceInfo) -> bool,
     ) -> Result<(Push, ServiceInfo), ClientError> {
         let mut found = None;
         let push = self.wait_push(timeout, NotifySubscriberRequest::NAME, |push| {
             found = push.parse::<NotifySubscriberRequest>().ok().map(|notify| notify.service_info);
-            found.as_ref().is_some_and(&mut wanted)
+            found.as_ref().is_some_and(&mut predicate)
         })?;
         Ok((push, found.unwrap_or_default()))
     }

@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-/// The monotonic clock.
 #[allow(clippy::disallowed_methods, reason = "a client has no turns: this is its one clock")]
 pub fn now() -> Instant {
     Instant::now()

@@ -31,7 +31,6 @@ pub struct Envelope<'a> {
     pub body: &'a [u8],
 }
 
-/// Why bytes are not a valid `Payload`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnvelopeError {
     /// A length or varint exceeds the end.
@@ -252,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_what_java_writes() {
+    fn encoding_matches_java_client() {
         let mut out = Vec::new();
         let body = br#"{"headers":{},"module":"internal"}"#;
         encode_message("ServerCheckRequest", "192.0.2.2", &[], body, &mut out);
@@ -260,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_back_headers_and_long_bodies() {
+    fn headers_and_long_bodies_round_trip() {
         let body = vec![b'x'; 70_000];
         let mut out = Vec::new();
         encode_message("K", "", &[("app", "a"), ("", "v")], &body, &mut out);
@@ -285,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_for_more_and_rejects_compression() {
+    fn split_waits_for_full_message_and_rejects_compression() {
         assert_eq!(split_message(&[0, 0, 0, 0, 2, 1]), Ok(None));
         assert_eq!(split_message(&[1, 0, 0, 0, 0]), Err(EnvelopeError::Compressed));
     }

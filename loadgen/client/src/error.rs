@@ -3,7 +3,6 @@
 use crate::envelope::EnvelopeError;
 use std::{fmt, io, time::Duration};
 
-/// Why a call, a wait or a connect failed.
 #[derive(Debug)]
 pub enum ClientError {
     /// TCP or the HTTP/2 handshake failed.
@@ -15,9 +14,9 @@ pub enum ClientError {
     /// A gRPC status other than 0, or an HTTP status other than 200 (`status` -1).
     Grpc { status: i32, message: String },
     /// A Nacos response whose `resultCode` is not 200.
-    Refused { kind: String, result_code: i32, error_code: i32, message: String },
+    Rejected { kind: String, result_code: i32, error_code: i32, message: String },
     /// A response of another type than the request's.
-    WrongKind { wanted: &'static str, got: String },
+    WrongKind { expected: &'static str, got: String },
     /// A successful response without its required member.
     Missing(&'static str),
     /// The response is not a valid `Payload`.
@@ -30,7 +29,7 @@ impl ClientError {
     /// The Nacos `errorCode` if the server rejected the request.
     pub fn error_code(&self) -> Option<i32> {
         match self {
-            Self::Refused { error_code, .. } => Some(*error_code),
+            Self::Rejected { error_code, .. } => Some(*error_code),
             _ => None,
         }
     }
@@ -45,10 +44,10 @@ impl fmt::Display for ClientError {
             }
             Self::Closed(reason) => write!(out, "connection closed: {reason}"),
             Self::Grpc { status, message } => write!(out, "grpc-status {status}: {message}"),
-            Self::Refused { kind, result_code, error_code, message } => {
+            Self::Rejected { kind, result_code, error_code, message } => {
                 write!(out, "{kind} resultCode {result_code} errorCode {error_code}: {message}")
             }
-            Self::WrongKind { wanted, got } => write!(out, "wanted {wanted}, got {got}"),
+            Self::WrongKind { expected: wanted, got } => write!(out, "wanted {wanted}, got {got}"),
             Self::Missing(member) => write!(out, "success without {member}"),
             Self::Envelope(error) => write!(out, "decode answer: {error}"),
             Self::Json(error) => write!(out, "decode answer body: {error}"),

@@ -23,7 +23,7 @@ pub use error::ClientError;
 use nacre_proto::client::push::SetupAckRequest;
 use nacre_proto::client::request::{ConnectionSetupRequest, ServerCheckRequest};
 use nacre_proto::client::response::{Response, ServerCheckResponse};
-use nacre_proto::client::{Map, Named};
+use nacre_proto::client::{Map, NamedMessage};
 use session::{Command, Session};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -137,9 +137,9 @@ pub struct Push {
 
 impl Push {
     /// The body as `M`, when it is one.
-    pub fn parse<M: Named>(&self) -> Result<M, ClientError> {
+    pub fn parse<M: NamedMessage>(&self) -> Result<M, ClientError> {
         if self.kind != M::NAME {
-            return Err(ClientError::WrongKind { wanted: M::NAME, got: self.kind.clone() });
+            return Err(ClientError::WrongKind { expected: M::NAME, got: self.kind.clone() });
         }
         Ok(serde_json::from_slice(&self.body)?)
     }
@@ -160,16 +160,15 @@ impl CallResponse {
         Ok(serde_json::from_slice(&self.body)?)
     }
 
-    /// The body as JSON.
     pub fn json(&self) -> Result<serde_json::Value, ClientError> {
         Ok(serde_json::from_slice(&self.body)?)
     }
 
-    /// The body as `R` when `resultCode` is 200, else [`ClientError::Refused`].
-    pub fn success<R: Named>(&self) -> Result<R, ClientError> {
+    /// The body as `R` when `resultCode` is 200, else [`ClientError::Rejected`].
+    pub fn success<R: NamedMessage>(&self) -> Result<R, ClientError> {
         let outcome = self.outcome()?;
         if outcome.result_code != 200 {
-            return Err(ClientError::Refused {
+            return Err(ClientError::Rejected {
                 kind: self.kind.clone(),
                 result_code: outcome.result_code,
                 error_code: outcome.error_code,
@@ -177,7 +176,7 @@ impl CallResponse {
             });
         }
         if self.kind != R::NAME {
-            return Err(ClientError::WrongKind { wanted: R::NAME, got: self.kind.clone() });
+            return Err(ClientError::WrongKind { expected: R::NAME, got: self.kind.clone() });
         }
         Ok(serde_json::from_slice(&self.body)?)
     }
@@ -238,7 +237,7 @@ impl Client {
         let deadline = clock::now() + SETUP_TIMEOUT;
         loop {
             match self.health_check() {
-                Err(ClientError::Refused { error_code: 301, .. }) if clock::now() < deadline => {}
+                Err(ClientError::Rejected { error_code: 301, .. }) if clock::now() < deadline => {}
                 done => return done,
             }
         }
@@ -249,7 +248,6 @@ impl Client {
         self.server_check.as_ref().map(|check| check.connection_id.as_str())
     }
 
-    /// The whole `ServerCheckResponse`.
     pub fn server_check(&self) -> Option<&ServerCheckResponse> {
         self.server_check.as_ref()
     }
@@ -259,7 +257,6 @@ impl Client {
         self.setup_ack.as_ref().map(|ack| &ack.ability_table)
     }
 
-    /// The local address of the socket.
     pub fn local_addr(&self) -> SocketAddr {
         self.session.local_addr()
     }
@@ -277,8 +274,8 @@ impl Client {
         body: &[u8],
         headers: &[(&str, &str)],
     ) -> Result<CallResponse, ClientError> {
-        let own = self.profile.headers.iter().map(|(k, v)| (k.as_str(), v.as_str()));
-        let all: Vec<_> = own.chain(headers.iter().copied()).collect();
+        let profile_headers = self.profile.headers.iter().map(|(k, v)| (k.as_str(), v.as_str()));
+        let all: Vec<_> = profile_headers.chain(headers.iter().copied()).collect();
         let mut message = Vec::new();
         envelope::encode_message(kind, &self.profile.client_ip, &all, body, &mut message);
         self.call_bytes("/Request/request", message)
@@ -286,17 +283,17 @@ impl Client {
 
     /// Makes one unary call with any bytes, gRPC prefix included, to any path.
     pub fn call_bytes(&self, path: &str, message: Vec<u8>) -> Result<CallResponse, ClientError> {
-        let (reply, answer) = mpsc::sync_channel(1);
+        let (reply, response) = mpsc::sync_channel(1);
         self.session.command(Command::Call { path: path.into(), message, reply })?;
-        match answer.recv_timeout(self.call_timeout) {
-            Ok(answer) => answer,
+        match response.recv_timeout(self.call_timeout) {
+            Ok(response) => response,
             Err(RecvTimeoutError::Timeout) => Err(self.timeout("answer")),
             Err(RecvTimeoutError::Disconnected) => Err(self.session.closed_error()),
         }
     }
 
     /// Starts a unary call and returns at once; the receiver gets the response.
-    pub fn call_later(
+    pub fn start_call(
         &self,
         kind: &str,
         body: &[u8],
@@ -305,13 +302,13 @@ impl Client {
             self.profile.headers.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
         let mut message = Vec::new();
         envelope::encode_message(kind, &self.profile.client_ip, &headers, body, &mut message);
-        let (reply, answer) = mpsc::sync_channel(1);
+        let (reply, response) = mpsc::sync_channel(1);
         self.session.command(Command::Call { path: "/Request/request".into(), message, reply })?;
-        Ok(answer)
+        Ok(response)
     }
 
     /// Makes one typed unary call; anything but an `R` with `resultCode` 200 is an error.
-    pub fn call<R: Named, Q: Named>(&self, request: &Q) -> Result<R, ClientError> {
+    pub fn call<R: NamedMessage, Q: NamedMessage>(&self, request: &Q) -> Result<R, ClientError> {
         self.call_raw(Q::NAME, &serde_json::to_vec(request)?, &[])?.success()
     }
 
@@ -322,14 +319,13 @@ impl Client {
         self.session.command(Command::StreamSend(message))
     }
 
-    /// Sets how further pushes are acknowledged.
     pub fn set_ack_mode(&self, mode: AckMode) {
         self.session.ack_policy().set_ack_mode(mode);
     }
 
     /// Whether to respond to `ClientDetectionRequest` (default: yes).
-    pub fn set_answer_detection(&self, answer: bool) {
-        self.session.ack_policy().set_answer_detection(answer);
+    pub fn set_answer_detection(&self, enabled: bool) {
+        self.session.ack_policy().set_answer_detection(enabled);
     }
 
     /// Acknowledges a push as successful.
@@ -354,18 +350,18 @@ impl Client {
         })
     }
 
-    /// Takes pushes until one satisfies `wanted`; drops the others.
+    /// Consumes pushes until one satisfies `predicate`; drops the others.
     pub fn wait_push(
         &self,
         timeout: Duration,
         waiting_for: &'static str,
-        mut wanted: impl FnMut(&Push) -> bool,
+        mut predicate: impl FnMut(&Push) -> bool,
     ) -> Result<Push, ClientError> {
         let deadline = clock::now() + timeout;
         loop {
-            let left = deadline.saturating_duration_since(clock::now());
-            match self.next_push(left) {
-                Ok(push) if wanted(&push) => return Ok(push),
+            let remaining = deadline.saturating_duration_since(clock::now());
+            match self.next_push(remaining) {
+                Ok(push) if predicate(&push) => return Ok(push),
                 Ok(_) => {}
                 Err(ClientError::Timeout { .. }) => {
                     return Err(ClientError::Timeout { waiting_for, after: timeout });
@@ -390,14 +386,13 @@ impl Client {
         self.session.socket().set_reading(false);
     }
 
-    /// Resumes reading.
     pub fn resume_reading(&self) {
         self.session.socket().set_reading(true);
     }
 
     /// Whether the connection is known to be closed.
     pub fn is_closed(&self) -> bool {
-        self.session.closed_text().is_some()
+        self.session.close_reason().is_some()
     }
 
     /// Waits until the connection is closed and returns the reason.
@@ -422,11 +417,10 @@ impl Client {
     }
 }
 
-/// Connects `how_many` clients of one profile, one after the other.
 pub fn connect_many(
     addr: SocketAddr,
     profile: &Profile,
-    how_many: usize,
+    count: usize,
 ) -> Result<Vec<Arc<Client>>, ClientError> {
-    (0..how_many).map(|_| Client::connect(addr, profile.clone()).map(Arc::new)).collect()
+    (0..count).map(|_| Client::connect(addr, profile.clone()).map(Arc::new)).collect()
 }

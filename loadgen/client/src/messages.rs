@@ -10,31 +10,31 @@ use std::time::Duration;
 const STREAM: u32 = 1;
 /// The flow-control window offered to the server. No test reads more.
 const WINDOW_BYTES: u32 = 1 << 30;
-/// The byte for compression and the length before each message.
+/// The compression flag and the length before each message.
 const PREFIX_BYTES: usize = 5;
 
 /// An open stream whose responses are of type `R`.
-pub struct Messages<R> {
+pub struct GrpcStream<R> {
     peer: RawPeer,
     bytes: Vec<u8>,
-    of: PhantomData<R>,
+    response_type: PhantomData<R>,
 }
 
-impl<R: Message + Default> Messages<R> {
-    /// Opens a connection, and this method on it, with further header fields.
+impl<R: Message + Default> GrpcStream<R> {
+    /// Opens a connection and calls the method `path` on it, with additional header fields.
     pub fn open(
         addr: SocketAddr,
         path: &str,
         fields: &[(&str, &str)],
         timeout: Duration,
     ) -> Result<Self, RawError> {
-        let mut peer = RawPeer::greeted(addr, timeout)?;
+        let mut peer = RawPeer::handshake(addr, timeout)?;
         let block = header_block_with(path, fields);
         peer.send_frame(kind::HEADERS, flag::END_HEADERS, STREAM, &block)?;
         for stream in [0, STREAM] {
             peer.send_frame(kind::WINDOW_UPDATE, 0, stream, &WINDOW_BYTES.to_be_bytes())?;
         }
-        Ok(Self { peer, bytes: Vec::new(), of: PhantomData })
+        Ok(Self { peer, bytes: Vec::new(), response_type: PhantomData })
     }
 
     /// Sends a message in one write.
@@ -66,8 +66,8 @@ impl<R: Message + Default> Messages<R> {
                 frame.is(kind::RST_STREAM, STREAM)
                     || frame.is(kind::HEADERS, STREAM) && frame.head.has(flag::END_STREAM)
             };
-            let wanted = |frame: &Frame| frame.is(kind::DATA, STREAM) || is_end(frame);
-            let frame = self.peer.expect(timeout, wanted)?;
+            let is_relevant = |frame: &Frame| frame.is(kind::DATA, STREAM) || is_end(frame);
+            let frame = self.peer.expect(timeout, is_relevant)?;
             if is_end(&frame) {
                 return Err(std::io::Error::other("the server ended the stream").into());
             }
@@ -76,29 +76,28 @@ impl<R: Message + Default> Messages<R> {
         }
     }
 
-    /// Half-closes the stream.
-    pub fn end(&mut self) -> Result<(), RawError> {
+    pub fn half_close(&mut self) -> Result<(), RawError> {
         self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM, &[])
     }
 
     /// The response of a unary call, or the status and its text if the call fails.
     pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
-        let answer = self.peer.read_response(STREAM, timeout)?;
-        Ok(match answer.header("grpc-status").unwrap_or_default() {
+        let response = self.peer.read_response(STREAM, timeout)?;
+        Ok(match response.header("grpc-status").unwrap_or_default() {
             "0" => {
-                let message = answer.data.get(PREFIX_BYTES..).unwrap_or_default();
+                let message = response.data.get(PREFIX_BYTES..).unwrap_or_default();
                 Ok(R::decode(message).map_err(std::io::Error::other)?)
             }
             status => {
-                Err(format!("{status} {}", answer.header("grpc-message").unwrap_or_default()))
+                Err(format!("{status} {}", response.header("grpc-message").unwrap_or_default()))
             }
         })
     }
 
     /// The status with which the server ends the stream, and its text.
     pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
-        let answer = self.peer.read_response(STREAM, timeout)?;
-        let text = answer.header("grpc-message").unwrap_or_default();
-        Ok(format!("{} {text}", answer.header("grpc-status").unwrap_or_default()))
+        let response = self.peer.read_response(STREAM, timeout)?;
+        let text = response.header("grpc-message").unwrap_or_default();
+        Ok(format!("{} {text}", response.header("grpc-status").unwrap_or_default()))
     }
 }

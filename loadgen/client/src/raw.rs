@@ -6,7 +6,7 @@
 use crate::clock;
 use crate::envelope;
 use crate::http2::frame::{self, HEAD_BYTES, Head, flag, kind};
-use crate::http2::hpack::{self, Decoder, Keep, Pool};
+use crate::http2::hpack::{self, Decoder, FieldPool, Indexing};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -14,10 +14,8 @@ use std::time::Duration;
 /// Shortest timeout of a read: 0 would mean none.
 const READ_TIMEOUT_MIN: Duration = Duration::from_micros(1);
 
-/// Size of a read from the socket.
 const READ_BYTES: usize = 64 << 10;
 
-/// One received frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     pub head: Head,
@@ -32,13 +30,11 @@ impl Frame {
         Some(u32::from_be_bytes(bytes.try_into().ok()?))
     }
 
-    /// Whether the frame has this type and stream.
     pub fn is(&self, kind: u8, stream: u32) -> bool {
         self.head.kind == kind && self.head.stream == stream
     }
 }
 
-/// Why a wait for frames ended without one.
 #[derive(Debug)]
 pub enum RawError {
     /// The peer sent FIN, and everything was read.
@@ -47,7 +43,6 @@ pub enum RawError {
     Reset,
     /// The deadline passed.
     Timeout,
-    /// Any other socket error.
     Io(io::Error),
 }
 
@@ -88,7 +83,7 @@ pub struct RawResponse {
 impl RawResponse {
     /// The last value of a field.
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().rev().find(|(known, _)| known == name).map(|(_, v)| v.as_str())
+        self.headers.iter().rev().find(|(key, _)| key == name).map(|(_, v)| v.as_str())
     }
 }
 
@@ -98,51 +93,47 @@ pub struct RawPeer {
     stream: TcpStream,
     unread: Vec<u8>,
     decoder: Decoder,
-    pool: Pool,
+    pool: FieldPool,
 }
 
 impl RawPeer {
     /// Opens a TCP connection and sends nothing.
     pub fn connect(addr: SocketAddr) -> io::Result<Self> {
-        Self::over(TcpStream::connect(addr)?)
+        Self::from_stream(TcpStream::connect(addr)?)
     }
 
-    /// Uses a connection that is open already.
-    pub fn over(stream: TcpStream) -> io::Result<Self> {
+    pub fn from_stream(stream: TcpStream) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        let (decoder, pool) = (Decoder::default(), Pool::default());
+        let (decoder, pool) = (Decoder::default(), FieldPool::default());
         Ok(Self { stream, unread: Vec::new(), decoder, pool })
     }
 
     /// Opens a connection, sends the preface and empty SETTINGS, and acknowledges the server's
     /// SETTINGS.
-    pub fn greeted(addr: SocketAddr, timeout: Duration) -> Result<Self, RawError> {
+    pub fn handshake(addr: SocketAddr, timeout: Duration) -> Result<Self, RawError> {
         let mut peer = Self::connect(addr)?;
-        peer.greet(&[])?;
+        peer.send_preface(&[])?;
         let server = peer.expect(timeout, |f| f.is(kind::SETTINGS, 0) && !f.head.has(flag::ACK))?;
         debug_assert_eq!(server.head.len % 6, 0);
         peer.send_frame(kind::SETTINGS, flag::ACK, 0, &[])?;
         Ok(peer)
     }
 
-    /// The socket, for options and addresses.
     pub fn socket(&self) -> &TcpStream {
         &self.stream
     }
 
-    /// Sends bytes as they are.
     pub fn send(&mut self, bytes: &[u8]) -> Result<(), RawError> {
         Ok(self.stream.write_all(bytes)?)
     }
 
     /// Sends the preface and SETTINGS.
-    pub fn greet(&mut self, settings: &[(u16, u32)]) -> Result<(), RawError> {
+    pub fn send_preface(&mut self, settings: &[(u16, u32)]) -> Result<(), RawError> {
         let mut bytes = frame::PREFACE.to_vec();
         frame::put_settings(settings, &mut bytes);
         self.send(&bytes)
     }
 
-    /// Sends one frame.
     pub fn send_frame(
         &mut self,
         kind: u8,
@@ -201,16 +192,16 @@ impl RawPeer {
         }
     }
 
-    /// Reads frames until one satisfies `wanted`. Acknowledges PINGs and drops all other frames.
+    /// Reads frames until one satisfies `predicate`. Acknowledges PINGs and drops all other frames.
     pub fn expect(
         &mut self,
         timeout: Duration,
-        mut wanted: impl FnMut(&Frame) -> bool,
+        mut predicate: impl FnMut(&Frame) -> bool,
     ) -> Result<Frame, RawError> {
         let deadline = clock::now() + timeout;
         loop {
             let frame = self.next_frame(deadline.saturating_duration_since(clock::now()))?;
-            if wanted(&frame) {
+            if predicate(&frame) {
                 return Ok(frame);
             }
             if frame.is(kind::PING, 0) && !frame.head.has(flag::ACK) {
@@ -242,35 +233,37 @@ impl RawPeer {
         timeout: Duration,
     ) -> Result<RawResponse, RawError> {
         let deadline = clock::now() + timeout;
-        let mut answer = RawResponse::default();
+        let mut response = RawResponse::default();
         loop {
             let left = deadline.saturating_duration_since(clock::now());
             let Frame { head, payload } = self.expect(left, |frame| {
                 frame.head.stream == stream || frame.head.kind == kind::HEADERS
             })?;
             match head.kind {
-                kind::HEADERS => self.take_headers(&head, &payload, stream, &mut answer)?,
+                kind::HEADERS => self.decode_headers(&head, &payload, stream, &mut response)?,
                 kind::DATA => {
-                    answer.data.extend_from_slice(frame::unpadded(&head, &payload).unwrap_or(&[]));
+                    response
+                        .data
+                        .extend_from_slice(frame::unpadded(&head, &payload).unwrap_or(&[]));
                 }
                 kind::RST_STREAM => {
-                    answer.reset = frame::number(&payload);
-                    return Ok(answer);
+                    response.reset = frame::read_u31(&payload);
+                    return Ok(response);
                 }
                 _ => continue,
             }
             if head.stream == stream && head.has(flag::END_STREAM) {
-                return Ok(answer);
+                return Ok(response);
             }
         }
     }
 
-    fn take_headers(
+    fn decode_headers(
         &mut self,
         head: &Head,
         payload: &[u8],
         stream: u32,
-        answer: &mut RawResponse,
+        response: &mut RawResponse,
     ) -> Result<(), RawError> {
         let block = frame::unpadded(head, payload).unwrap_or(&[]);
         let mut fields = Vec::new();
@@ -283,7 +276,7 @@ impl RawPeer {
             })
             .map_err(|error| RawError::Io(io::Error::other(error)))?;
         if head.stream == stream {
-            answer.headers.append(&mut fields);
+            response.headers.append(&mut fields);
         }
         Ok(())
     }
@@ -306,7 +299,7 @@ pub fn header_block(path: &str) -> Vec<u8> {
 }
 
 /// Like [`header_block`], with further fields at the end.
-pub fn header_block_with(path: &str, more: &[(&str, &str)]) -> Vec<u8> {
+pub fn header_block_with(path: &str, extra_fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     let fields = [
         (":method", "POST"),
@@ -316,8 +309,8 @@ pub fn header_block_with(path: &str, more: &[(&str, &str)]) -> Vec<u8> {
         ("content-type", "application/grpc"),
         ("te", "trailers"),
     ];
-    for (name, value) in fields.iter().chain(more) {
-        hpack::put_field(name, value, Keep::Forget, &mut block);
+    for (name, value) in fields.iter().chain(extra_fields) {
+        hpack::put_field(name, value, Indexing::Without, &mut block);
     }
     block
 }

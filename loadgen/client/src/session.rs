@@ -37,7 +37,7 @@ pub(super) enum Command {
     Call { path: String, message: Vec<u8>, reply: Reply },
     StreamSend(Vec<u8>),
     StreamOpen(SyncSender<Result<(), ClientError>>),
-    Leave,
+    Close,
 }
 
 /// A connection as the test thread sees it.
@@ -46,8 +46,8 @@ pub(super) struct Session {
     socket: Arc<Socket>,
     local_addr: SocketAddr,
     ack_policy: Arc<AckPolicy>,
-    closed: Arc<OnceLock<String>>,
-    gone: Receiver<()>,
+    close_reason: Arc<OnceLock<String>>,
+    close_signal: Receiver<()>,
     connection: AbortHandle,
 }
 
@@ -67,12 +67,12 @@ impl Session {
         });
         let (requests, connection, socket) =
             connected.recv().expect("the background thread lives as long as the process")?;
-        let manners = Arc::new(AckPolicy::default());
+        let ack_policy = Arc::new(AckPolicy::default());
         let closed = Arc::new(OnceLock::new());
-        let (gone_sender, gone) = sync_channel::<()>(1);
+        let (close_guard, gone) = sync_channel::<()>(1);
         let close_reason = closed.clone();
         let connection = reactor().spawn(async move {
-            let _until_gone = gone_sender;
+            let _until_gone = close_guard;
             let reason = match connection.await {
                 Ok(()) => "closed by the peer".to_owned(),
                 Err(error) => error.to_string(),
@@ -85,14 +85,22 @@ impl Session {
             requests,
             authority,
             client_ip,
-            ack_policy: manners.clone(),
+            ack_policy: ack_policy.clone(),
             pushes: Some(pushes),
-            to_stream: None,
+            stream_sender: None,
             commands: commands.downgrade(),
         };
         reactor().spawn(driver.run(inbox));
         let connection = connection.abort_handle();
-        Ok(Self { commands, socket, local_addr, ack_policy: manners, closed, gone, connection })
+        Ok(Self {
+            commands,
+            socket,
+            local_addr,
+            ack_policy,
+            close_reason: closed,
+            close_signal: gone,
+            connection,
+        })
     }
 
     pub(super) fn command(&self, command: Command) -> Result<(), ClientError> {
@@ -117,8 +125,8 @@ impl Session {
         self.local_addr
     }
 
-    pub(super) fn closed_text(&self) -> Option<&str> {
-        self.closed.get().map(String::as_str)
+    pub(super) fn close_reason(&self) -> Option<&str> {
+        self.close_reason.get().map(String::as_str)
     }
 
     pub(super) fn closed_error(&self) -> ClientError {
@@ -129,12 +137,12 @@ impl Session {
 
     pub(super) fn wait_closed(&self, timeout: Duration) -> Option<String> {
         // Nothing is sent on this channel. The wait ends when the sender is dropped.
-        let _ = self.gone.recv_timeout(timeout);
-        self.closed.get().cloned()
+        let _ = self.close_signal.recv_timeout(timeout);
+        self.close_reason.get().cloned()
     }
 
     pub(super) fn close(self, timeout: Duration) -> Result<(), ClientError> {
-        self.command(Command::Leave)?;
+        self.command(Command::Close)?;
         let waited = self.wait_closed(timeout);
         waited
             .map(drop)
@@ -145,7 +153,7 @@ impl Session {
         // If the socket is closed already, a reset is not needed.
         let _ = self.socket.reset_on_close();
         self.connection.abort();
-        let _ = self.gone.recv_timeout(CONNECT_TIMEOUT);
+        let _ = self.close_signal.recv_timeout(CONNECT_TIMEOUT);
     }
 }
 
@@ -178,7 +186,7 @@ struct Driver {
     client_ip: String,
     ack_policy: Arc<AckPolicy>,
     pushes: Option<SyncSender<Push>>,
-    to_stream: Option<SendStream<Bytes>>,
+    stream_sender: Option<SendStream<Bytes>>,
     commands: queue::WeakSender<Command>,
 }
 
@@ -192,13 +200,13 @@ impl Driver {
                     let _ = reply.send(opened);
                 }
                 Command::StreamSend(message) => {
-                    if let Some(stream) = &mut self.to_stream {
+                    if let Some(stream) = &mut self.stream_sender {
                         // If the server has ended the stream, the reader reports it.
                         let _ = stream.send_data(message.into(), false);
                     }
                 }
-                Command::Leave => {
-                    if let Some(stream) = &mut self.to_stream {
+                Command::Close => {
+                    if let Some(stream) = &mut self.stream_sender {
                         let _ = stream.send_data(Bytes::new(), true);
                     }
                     return;
@@ -221,18 +229,18 @@ impl Driver {
         let request = self.request(path);
         let requests = self.requests.clone();
         tokio::spawn(async move {
-            let answer = match request {
+            let response = match request {
                 Ok(request) => call(requests, request, message).await,
                 Err(error) => Err(error),
             };
-            let _ = reply.send(answer);
+            let _ = reply.send(response);
         });
     }
 
     fn open_stream(&mut self) -> Result<(), ClientError> {
         let request = self.request("/BiRequestStream/requestBiStream")?;
         let (response, stream) = self.requests.send_request(request, false).map_err(closed)?;
-        self.to_stream = Some(stream);
+        self.stream_sender = Some(stream);
         let Some(pushes) = self.pushes.take() else { return Ok(()) };
         let reader = StreamReader {
             pushes,

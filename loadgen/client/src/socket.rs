@@ -10,7 +10,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-/// The socket, and whether reading is enabled.
 #[derive(Debug)]
 pub(super) struct Socket {
     stream: TcpStream,
@@ -28,7 +27,6 @@ impl Socket {
         self.stream.set_zero_linger()
     }
 
-    /// Stops or resumes reading from the kernel.
     pub(super) fn set_reading(&self, reading: bool) {
         self.reading.store(reading, Ordering::SeqCst);
         if reading {
@@ -45,12 +43,12 @@ impl Socket {
 /// dropped.
 pub(super) struct SocketIo {
     socket: Arc<Socket>,
-    waiting: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    resume_wait: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
 impl SocketIo {
     pub(super) fn new(socket: Arc<Socket>) -> Self {
-        Self { socket, waiting: None }
+        Self { socket, resume_wait: None }
     }
 }
 
@@ -63,11 +61,11 @@ impl AsyncRead for SocketIo {
         loop {
             while !self.socket.reading.load(Ordering::SeqCst) {
                 let socket = self.socket.clone();
-                let waiting = self.waiting.get_or_insert_with(|| {
+                let waiting = self.resume_wait.get_or_insert_with(|| {
                     Box::pin(async move { socket.resumed.notified().await })
                 });
                 std::task::ready!(waiting.as_mut().poll(context));
-                self.waiting = None;
+                self.resume_wait = None;
             }
             std::task::ready!(self.socket.stream.poll_read_ready(context))?;
             match self.socket.stream.try_read(buffer.initialize_unfilled()) {

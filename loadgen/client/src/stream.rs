@@ -46,8 +46,8 @@ impl AckPolicy {
         self.ack_after_ms.store(after, Ordering::SeqCst);
     }
 
-    pub(super) fn set_answer_detection(&self, answer: bool) {
-        self.answer_detection.store(answer, Ordering::SeqCst);
+    pub(super) fn set_answer_detection(&self, enabled: bool) {
+        self.answer_detection.store(enabled, Ordering::SeqCst);
     }
 
     pub(super) fn pushes_lost(&self) -> u64 {
@@ -69,7 +69,6 @@ impl AckPolicy {
     }
 }
 
-/// Reads the stream: queues every message for the test and acknowledges it as configured.
 pub(super) struct StreamReader {
     pub(super) pushes: SyncSender<Push>,
     pub(super) ack_policy: Arc<AckPolicy>,
@@ -85,13 +84,13 @@ impl StreamReader {
             bytes.extend_from_slice(&chunk);
             while let Ok(Some((message, used))) = envelope::split_message(&bytes) {
                 let Ok(envelope) = envelope::decode(message) else { return };
-                self.take(&envelope);
+                self.handle_push(&envelope);
                 bytes.advance(used);
             }
         }
     }
 
-    fn take(&self, envelope: &Envelope<'_>) {
+    fn handle_push(&self, envelope: &Envelope<'_>) {
         let request_id = request_id(envelope.body);
         if let Some(after) = self.ack_policy.ack_after(envelope.kind) {
             self.acknowledge(envelope.kind, request_id.as_deref().unwrap_or_default(), after);

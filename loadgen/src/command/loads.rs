@@ -1,6 +1,6 @@
 //! Command-line arguments of scenarios with single requests, pushes and configurations.
 
-use super::{Address, Common, parse_duration, run_name};
+use super::{CommonArgs, TargetAddress, parse_duration, run_name};
 use clap::Args;
 use nacre_loadgen::scenario::unary::{self, Request};
 use nacre_loadgen::scenario::{Driver, Target, closes, config, echo, fanout, idle, locks};
@@ -11,12 +11,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The default time in which bystanders are measured without a broadcast.
-const QUIET: Duration = Duration::from_secs(5);
+const DEFAULT_QUIET: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub(super) struct Unary {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// HTTP/2 and socket implementation of the clients
     #[arg(long, value_enum, default_value_t)]
     driver: Driver,
@@ -46,11 +46,11 @@ pub(super) struct Unary {
 
 impl Unary {
     pub(super) fn run(self) -> io::Result<bool> {
-        let many = matches!(
+        let uses_many_keys = matches!(
             self.request,
             Request::Register | Request::ServiceList | Request::ConfigPublish | Request::EtcdPut
         );
-        self.common.each(unary::request_name(self.request), |target, round| {
+        self.common.run_rounds(unary::request_name(self.request), |target, round| {
             let plan = unary::Plan {
                 request: self.request,
                 connections: self.connections.max(1),
@@ -58,7 +58,7 @@ impl Unary {
                 rate: self.rate.filter(|rate| *rate > 0),
                 warmup: self.warmup,
                 duration: self.duration,
-                services: self.services.unwrap_or(if many { 64_000 } else { 1 }).max(1),
+                services: self.services.unwrap_or(if uses_many_keys { 64_000 } else { 1 }).max(1),
                 run: run_name("unary", round),
             };
             unary::run(&plan, &Target { driver: self.driver, ..target.clone() })
@@ -69,7 +69,7 @@ impl Unary {
 #[derive(Args)]
 pub(super) struct Idle {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Clients to hold
     #[arg(long, default_value_t = 15_000)]
     clients: usize,
@@ -92,14 +92,14 @@ impl Idle {
             settle: self.settle,
             hold: self.hold,
         };
-        self.common.each("idle", |target, _| idle::run(&plan, target))
+        self.common.run_rounds("idle", |target, _| idle::run(&plan, target))
     }
 }
 
 #[derive(Args)]
 pub(super) struct Fanout {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// HTTP/2 and socket implementation of the clients
     #[arg(long, value_enum, default_value_t)]
     driver: Driver,
@@ -126,7 +126,7 @@ pub(super) struct Fanout {
 
 impl Fanout {
     pub(super) fn run(self) -> io::Result<bool> {
-        self.common.each("fanout", |target, round| {
+        self.common.run_rounds("fanout", |target, round| {
             let plan = fanout::Plan {
                 subscribers: self.subscribers.max(1),
                 changes: self.changes.max(1),
@@ -134,7 +134,7 @@ impl Fanout {
                 bystanders: self.bystanders,
                 bystander_every: self.bystander_every,
                 quiet: self.quiet.unwrap_or(if self.bystanders > 0 {
-                    QUIET
+                    DEFAULT_QUIET
                 } else {
                     Duration::ZERO
                 }),
@@ -148,7 +148,7 @@ impl Fanout {
 #[derive(Args)]
 pub(super) struct Config {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Clients; each listens, and the first ones also publish
     #[arg(long, default_value_t = 1_000)]
     clients: usize,
@@ -181,11 +181,11 @@ pub(super) struct Config {
 impl Config {
     pub(super) fn run(self) -> io::Result<bool> {
         let configs = self.configs.clamp(1, config::CONFIGS_MAX);
-        self.common.each("config", |target, round| {
+        self.common.run_rounds("config", |target, round| {
             let plan = config::Plan {
                 clients: self.clients.max(1),
                 configs,
-                each: self.listens.clamp(1, configs.min(config::EACH_MAX)),
+                per_client: self.listens.clamp(1, configs.min(config::PER_CLIENT_MAX)),
                 content_bytes: self.content_bytes,
                 publish_rate: self.publish_rate,
                 query_rate: self.query_rate,
@@ -239,13 +239,13 @@ impl Echo {
             warmup: self.warmup,
             duration: self.duration,
         };
-        let targets = vec![Address {
+        let targets = vec![TargetAddress {
             name: "engine".to_owned(),
             grpc: self.address,
             other_nodes: Vec::new(),
         }];
         let pids = self.pid.into_iter().collect();
-        let common = Common {
+        let common = CommonArgs {
             targets,
             pids,
             threads: 1,
@@ -254,14 +254,14 @@ impl Echo {
             out: self.out,
             rounds: 1,
         };
-        common.each("echo", |target, _| echo::run(&plan, target))
+        common.run_rounds("echo", |target, _| echo::run(&plan, target))
     }
 }
 
 #[derive(Args)]
 pub(super) struct Locks {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Use etcd's lock service; its client port is the target's port + 1000
     #[arg(long)]
     etcd: bool,
@@ -284,7 +284,7 @@ impl Locks {
         if self.common.threads > 1 {
             return Err(io::Error::other("locks supports one thread"));
         }
-        self.common.each("locks", |target, round| {
+        self.common.run_rounds("locks", |target, round| {
             let plan = locks::Plan {
                 is_etcd: self.etcd,
                 clients: self.clients.get(),
@@ -301,7 +301,7 @@ impl Locks {
 #[derive(Args)]
 pub(super) struct Closes {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Clients that connect first and stay idle
     #[arg(long, default_value_t = 100)]
     stay: usize,
@@ -329,11 +329,11 @@ impl Closes {
             return Err(io::Error::other("closes does not support --tls"));
         }
         let plan = closes::Plan {
-            stay: self.stay.max(1),
+            idle_clients: self.stay.max(1),
             connections: self.connections,
             timeout: self.patience,
-            alone: self.alone,
+            is_dedicated_host: self.alone,
         };
-        self.common.each("closes", |target, _| closes::run(&plan, target))
+        self.common.run_rounds("closes", |target, _| closes::run(&plan, target))
     }
 }

@@ -54,20 +54,22 @@ pub(super) struct CompareFiles {
 
 impl CompareFiles {
     pub(super) fn run(self) -> io::Result<bool> {
-        let (old, new) = sides(&self.files)?;
+        let (old, new) = split_sides(&self.files)?;
         let comparison = compare(&Run::read_all(old)?, &Run::read_all(new)?, self.fail_over)?;
         print(&comparison.text)?;
-        if comparison.worse > 0 {
-            let text =
-                format!("{} figures are worse by more than {}\n", comparison.worse, self.fail_over);
+        if comparison.regressions > 0 {
+            let text = format!(
+                "{} figures are worse by more than {}\n",
+                comparison.regressions, self.fail_over
+            );
             print(&text)?;
         }
-        Ok(comparison.worse == 0)
+        Ok(comparison.regressions == 0)
     }
 }
 
 /// Splits the arguments at `vs`. Without it there must be exactly two.
-fn sides(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
+fn split_sides(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
     let halves = match files.iter().position(|file| file.as_os_str() == VERSUS) {
         Some(at) => (&files[..at], &files[at + 1..]),
         None if files.len() == 2 => files.split_at(1),
@@ -89,17 +91,17 @@ pub(super) fn side_by_side(reports: &[Vec<Report>]) -> String {
     }
     let targets =
         reports.iter().map(|rounds| rounds.first().map_or("-", Report::target).to_owned());
-    let mut text = line("median", targets);
-    text += &line("---", reports.iter().map(|_| "---:".to_owned()));
+    let mut text = table_row("median", targets);
+    text += &table_row("---", reports.iter().map(|_| "---:".to_owned()));
     for name in names {
-        text += &line(name, reports.iter().map(|rounds| median(rounds, name)));
+        text += &table_row(name, reports.iter().map(|rounds| median(rounds, name)));
     }
     let failed =
-        reports.iter().map(|rounds| rounds.iter().filter(|report| !report.is_clean()).count());
-    text + &line("runs with faults", failed.map(|count| count.to_string()))
+        reports.iter().map(|rounds| rounds.iter().filter(|report| !report.is_success()).count());
+    text + &table_row("runs with faults", failed.map(|count| count.to_string()))
 }
 
-fn line(name: &str, cells: impl Iterator<Item = String>) -> String {
+fn table_row(name: &str, cells: impl Iterator<Item = String>) -> String {
     let cells: String = cells.map(|cell| format!(" {cell} |")).collect();
     format!("| {name} |{cells}\n")
 }
@@ -123,7 +125,7 @@ mod tests {
     fn sides_need_two_paths_or_a_vs_separator() {
         let paths = |text: &str| -> Vec<PathBuf> { text.split(' ').map(PathBuf::from).collect() };
         let lengths =
-            |text: &str| sides(&paths(text)).map(|(old, new)| (old.len(), new.len())).ok();
+            |text: &str| split_sides(&paths(text)).map(|(old, new)| (old.len(), new.len())).ok();
         assert_eq!(lengths("a b"), Some((1, 1)));
         assert_eq!(lengths("a b vs c"), Some((2, 1)));
         assert_eq!(lengths("a"), None);

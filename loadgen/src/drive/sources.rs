@@ -10,7 +10,7 @@ const PORTS_DEFAULT: (usize, usize) = (32_768, 60_999);
 #[derive(Default)]
 pub(crate) struct SourceAddresses {
     addresses: Vec<Address>,
-    clients_each: usize,
+    clients_per_address: usize,
 }
 
 impl SourceAddresses {
@@ -20,7 +20,7 @@ impl SourceAddresses {
         let address = |ip: IpAddr| Address::from(SocketAddr::new(ip, 0));
         if !bind.is_empty() {
             let addresses = bind.iter().copied().map(address).collect();
-            return Self { addresses, clients_each: clients.div_ceil(bind.len()).max(1) };
+            return Self { addresses, clients_per_address: clients.div_ceil(bind.len()).max(1) };
         }
         let clients_each = clients_per_source();
         if clients <= clients_each || !matches!(target, IpAddr::V4(ip) if ip.is_loopback()) {
@@ -28,12 +28,11 @@ impl SourceAddresses {
         }
         let source = |at: usize| Ipv4Addr::new(127, 1, (at >> 8) as u8, (at & 0xff) as u8);
         let addresses = (1..=clients.div_ceil(clients_each)).map(|at| address(source(at).into()));
-        Self { addresses: addresses.collect(), clients_each }
+        Self { addresses: addresses.collect(), clients_per_address: clients_each }
     }
 
-    /// The source address of a client, if it has one.
     pub(crate) fn get(&self, client: usize) -> Option<Address> {
-        self.addresses.get(client.checked_div(self.clients_each)?).copied()
+        self.addresses.get(client.checked_div(self.clients_per_address)?).copied()
     }
 }
 
@@ -71,7 +70,7 @@ mod tests {
     fn bind_addresses_are_shared_evenly() {
         let bind: Vec<IpAddr> = (1..=3).map(|at| Ipv4Addr::new(127, 2, 0, at).into()).collect();
         let sources = SourceAddresses::new(bind[0], 10, &bind);
-        assert_eq!((sources.addresses.len(), sources.clients_each), (3, 4));
+        assert_eq!((sources.addresses.len(), sources.clients_per_address), (3, 4));
         assert!((0..10).all(|client| sources.get(client).is_some()));
     }
 }

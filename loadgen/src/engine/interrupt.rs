@@ -23,7 +23,6 @@ pub fn install_handler() -> io::Result<()> {
     Ok(())
 }
 
-/// Whether SIGINT was received.
 pub fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }

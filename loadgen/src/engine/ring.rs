@@ -12,10 +12,10 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::time::Duration;
 
 /// Size of the submission queue. Longer turns are submitted in parts.
-const SUBMISSIONS: u32 = 4_096;
+const SQ_ENTRIES: u32 = 4_096;
 
 /// Size of the completion queue: the sends and receives of a turn under high load.
-const COMPLETIONS: u32 = 16_384;
+const CQ_ENTRIES: u32 = 16_384;
 
 /// A socket option's value. Static, because the kernel reads it later.
 static ON: i32 = 1;
@@ -23,14 +23,14 @@ static ON: i32 = 1;
 /// The purpose of an entry, stored in the top byte of its user data.
 #[repr(u8)]
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Job {
+enum Operation {
     Prepare = 1,
     Connect,
     Receive,
     Send,
     Close,
     /// Another ring has completions.
-    Others,
+    PollOtherRings,
 }
 
 /// The state of one direct descriptor.
@@ -85,8 +85,8 @@ impl Ring {
             .setup_single_issuer()
             .setup_taskrun_flag()
             .setup_clamp()
-            .setup_cqsize(COMPLETIONS)
-            .build(SUBMISSIONS)?;
+            .setup_cqsize(CQ_ENTRIES)
+            .build(SQ_ENTRIES)?;
         let mut buffers = Buffers::new();
         buffers.register(&uring.submitter())?;
         uring.submitter().register_files_sparse(sockets as u32)?;
@@ -105,7 +105,7 @@ impl Ring {
     pub(super) fn poll_others(&mut self, others: RawFd) {
         if !std::mem::replace(&mut self.polls_others, true) {
             let poll = opcode::PollAdd::new(Fd(others), libc::POLLIN as u32).build();
-            self.queued.push(poll.user_data(u64::from(Job::Others as u8) << 56));
+            self.queued.push(poll.user_data(u64::from(Operation::PollOtherRings as u8) << 56));
         }
     }
 
@@ -142,7 +142,7 @@ impl Ring {
             self.prepare(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
         }
         let connect = opcode::Connect::new(Fixed(at), to_raw, to_len).build();
-        self.queue(at, Job::Connect, connect);
+        self.queue(at, Operation::Connect, connect);
     }
 
     fn set_option(&mut self, at: u32, level: i32, name: i32) {
@@ -159,7 +159,7 @@ impl Ring {
     /// Queues a step that precedes a connect. It has no completion if it succeeds, and the next
     /// step waits for it.
     fn prepare(&mut self, at: u32, entry: Entry) {
-        self.queue(at, Job::Prepare, entry.flags(Flags::IO_LINK | Flags::SKIP_SUCCESS));
+        self.queue(at, Operation::Prepare, entry.flags(Flags::IO_LINK | Flags::SKIP_SUCCESS));
     }
 
     pub(super) fn send(&mut self, at: u32, bytes: Vec<u8>) {
@@ -177,7 +177,7 @@ impl Ring {
         let entry = opcode::Send::new(Fixed(at), rest.as_ptr(), rest.len() as u32)
             .flags(libc::MSG_NOSIGNAL)
             .build();
-        self.queue(at, Job::Send, entry);
+        self.queue(at, Operation::Send, entry);
     }
 
     pub(super) fn close(&mut self, at: u32) {
@@ -194,21 +194,25 @@ impl Ring {
             // An active receive keeps the socket open; only a shutdown ends it. The kernel does the
             // shutdown in a worker thread, so it is omitted when no receive is active.
             let shutdown = opcode::Shutdown::new(Fixed(at), libc::SHUT_RDWR).build();
-            self.queue(at, Job::Prepare, shutdown.flags(Flags::IO_HARDLINK | Flags::SKIP_SUCCESS));
+            self.queue(
+                at,
+                Operation::Prepare,
+                shutdown.flags(Flags::IO_HARDLINK | Flags::SKIP_SUCCESS),
+            );
         }
-        self.queue(at, Job::Close, opcode::Close::new(Fixed(at)).build());
+        self.queue(at, Operation::Close, opcode::Close::new(Fixed(at)).build());
     }
 
     fn receive(&mut self, at: u32) {
         let entry = opcode::RecvMulti::new(Fixed(at), buffers::GROUP).build();
-        self.queue(at, Job::Receive, entry);
+        self.queue(at, Operation::Receive, entry);
     }
 
-    fn queue(&mut self, at: u32, job: Job, entry: Entry) {
+    fn queue(&mut self, at: u32, operation: Operation, entry: Entry) {
         let slot = &mut self.slots[at as usize];
-        slot.in_flight += u8::from(job != Job::Prepare);
+        slot.in_flight += u8::from(operation != Operation::Prepare);
         let generation = slot.generation;
-        let data = u64::from(job as u8) << 56 | u64::from(generation) << 32 | u64::from(at);
+        let data = u64::from(operation as u8) << 56 | u64::from(generation) << 32 | u64::from(at);
         self.queued.push(entry.user_data(data));
     }
 
@@ -281,11 +285,11 @@ impl Ring {
         Ok(())
     }
 
-    pub(super) fn reap(&mut self, mut each: impl FnMut(u32, Event<'_>)) {
+    pub(super) fn reap(&mut self, mut on_event: impl FnMut(u32, Event<'_>)) {
         let mut completed = std::mem::take(&mut self.completed);
         completed.extend(self.uring.completion());
         for entry in completed.drain(..) {
-            self.complete(&entry, &mut each);
+            self.complete(&entry, &mut on_event);
         }
         self.completed = completed;
         self.buffers.publish();
@@ -306,40 +310,40 @@ impl Ring {
         !self.rearm.is_empty()
     }
 
-    fn complete(&mut self, entry: &cqueue::Entry, each: &mut impl FnMut(u32, Event<'_>)) {
+    fn complete(&mut self, entry: &cqueue::Entry, on_event: &mut impl FnMut(u32, Event<'_>)) {
         let data = entry.user_data();
         let (at, generation) = (data as u32, (data >> 32) as u16);
         let job = data >> 56;
-        if job == Job::Others as u64 {
+        if job == Operation::PollOtherRings as u64 {
             self.polls_others = false;
             return;
         }
         let result = entry.result();
         let slot = &mut self.slots[at as usize];
         let current = slot.generation == generation;
-        if job != Job::Prepare as u64 && !cqueue::more(entry.flags()) {
+        if job != Operation::Prepare as u64 && !cqueue::more(entry.flags()) {
             slot.in_flight = slot.in_flight.saturating_sub(1);
         }
         match job {
-            job if job == Job::Receive as u64 => self.received(entry, current, each),
-            job if job == Job::Send as u64 => self.sent(at, result, current, each),
-            job if job == Job::Connect as u64 && current => {
+            job if job == Operation::Receive as u64 => self.on_received(entry, current, on_event),
+            job if job == Operation::Send as u64 => self.on_sent(at, result, current, on_event),
+            job if job == Operation::Connect as u64 && current => {
                 slot.addresses = None;
                 if result < 0 {
-                    self.lost(at, Some(result), each);
+                    self.report_lost(at, Some(result), on_event);
                 } else {
                     self.receive(at);
-                    each(at, Event::Connected);
+                    on_event(at, Event::Connected);
                 }
             }
             // A failed step cancels those linked after it, so its own error code is the one to
             // report.
-            job if job == Job::Prepare as u64
+            job if job == Operation::Prepare as u64
                 && current
                 && result < 0
                 && result != -libc::ECANCELED =>
             {
-                self.lost(at, Some(result), each);
+                self.report_lost(at, Some(result), on_event);
             }
             _ => {}
         }
@@ -348,18 +352,18 @@ impl Ring {
         }
     }
 
-    fn received(
+    fn on_received(
         &mut self,
         entry: &cqueue::Entry,
         current: bool,
-        each: &mut impl FnMut(u32, Event<'_>),
+        on_event: &mut impl FnMut(u32, Event<'_>),
     ) {
         let at = entry.user_data() as u32;
         let result = entry.result();
         let live = current && self.slots[at as usize].open;
         if let Some(id) = cqueue::buffer_select(entry.flags()) {
             if live && result > 0 {
-                each(at, Event::Received(self.buffers.get(id, result as usize)));
+                on_event(at, Event::Received(self.buffers.get(id, result as usize)));
             }
             self.buffers.put(id);
         }
@@ -371,11 +375,17 @@ impl Ring {
                 self.rearm.push_back((at, self.slots[at as usize].generation));
             }
         } else {
-            self.lost(at, (result < 0).then_some(result), each);
+            self.report_lost(at, (result < 0).then_some(result), on_event);
         }
     }
 
-    fn sent(&mut self, at: u32, result: i32, current: bool, each: &mut impl FnMut(u32, Event<'_>)) {
+    fn on_sent(
+        &mut self,
+        at: u32,
+        result: i32,
+        current: bool,
+        on_event: &mut impl FnMut(u32, Event<'_>),
+    ) {
         let slot = &mut self.slots[at as usize];
         let Some(len) = slot.sending.as_ref().map(Vec::len) else { return };
         if result > 0 {
@@ -386,23 +396,28 @@ impl Ring {
         }
         let bytes = slot.sending.take().unwrap_or_default();
         if current && result > 0 {
-            each(at, Event::Sent(bytes));
+            on_event(at, Event::Sent(bytes));
         } else if current {
-            self.lost(at, Some(result), each);
+            self.report_lost(at, Some(result), on_event);
         }
     }
 
     /// Reports once that a socket is closed, and frees it.
-    fn lost(&mut self, at: u32, result: Option<i32>, each: &mut impl FnMut(u32, Event<'_>)) {
+    fn report_lost(
+        &mut self,
+        at: u32,
+        result: Option<i32>,
+        on_event: &mut impl FnMut(u32, Event<'_>),
+    ) {
         if !self.slots[at as usize].open {
             return;
         }
         self.close(at);
-        each(at, Event::Lost(result.map(|code| io::Error::from_raw_os_error(-code))));
+        on_event(at, Event::Lost(result.map(|code| io::Error::from_raw_os_error(-code))));
     }
 }
 
 fn is_linked(entry: &Entry) -> bool {
     // All steps of a chain except the last are `Prepare`.
-    entry.get_user_data() >> 56 == Job::Prepare as u64
+    entry.get_user_data() >> 56 == Operation::Prepare as u64
 }

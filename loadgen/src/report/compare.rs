@@ -6,7 +6,7 @@
 //! replace the repeats, and the spread is at least the observed difference between repeats.
 
 use super::file::Run;
-use super::{QUANTILES, human_ns, sum};
+use super::{QUANTILES, human_ns, merge_histograms};
 use crate::series::TimeSlice;
 use std::io;
 
@@ -21,14 +21,14 @@ const SPREAD_MIN: f64 = 0.01;
 const SPREAD_SINGLE: f64 = 0.15;
 
 /// Two-sided 99 % quantiles of Student's distribution, by degrees of freedom from 1.
-const STUDENT: [f64; 30] = [
+const STUDENT_T: [f64; 30] = [
     63.66, 9.925, 5.841, 4.604, 4.032, 3.707, 3.499, 3.355, 3.250, 3.169, 3.106, 3.055, 3.012,
     2.977, 2.947, 2.921, 2.898, 2.878, 2.861, 2.845, 2.831, 2.819, 2.807, 2.797, 2.787, 2.779,
     2.771, 2.763, 2.756, 2.750,
 ];
 
 /// Beyond the table the quantile hardly changes.
-const STUDENT_MANY: f64 = 2.704;
+const STUDENT_T_LARGE: f64 = 2.704;
 
 /// Name suffixes of the figures that are compared, and whether higher is better (true only for
 /// rates).
@@ -39,13 +39,11 @@ const FIGURES: [(&str, bool); 4] = [
     ("_us_per_keepalive", false),
 ];
 
-/// The result of a comparison.
 #[derive(Debug)]
 pub struct Comparison {
-    /// The table.
     pub text: String,
     /// The number of lines that regressed by more than allowed.
-    pub worse: usize,
+    pub regressions: usize,
     /// How many figures both sides have.
     compared: usize,
 }
@@ -69,17 +67,17 @@ impl Line {
         old: &[f64],
         new: &[f64],
         single: bool,
-        higher_wins: bool,
+        higher_is_better: bool,
     ) -> Option<Self> {
         let (old_mean, old_var) = log_stats(old)?;
         let (new_mean, new_var) = log_stats(new)?;
         let (old_n, new_n) = (old.len() as f64, new.len() as f64);
-        let freedom = old.len() + new.len() - 2;
+        let degrees = old.len() + new.len() - 2;
         let mut spread: f64 = 0.0;
-        if freedom > 0 {
-            let pooled = ((old_n - 1.0) * old_var + (new_n - 1.0) * new_var) / freedom as f64;
+        if degrees > 0 {
+            let pooled = ((old_n - 1.0) * old_var + (new_n - 1.0) * new_var) / degrees as f64;
             let error = (pooled * (1.0 / old_n + 1.0 / new_n)).sqrt();
-            spread = error * STUDENT.get(freedom - 1).copied().unwrap_or(STUDENT_MANY);
+            spread = error * STUDENT_T.get(degrees - 1).copied().unwrap_or(STUDENT_T_LARGE);
         }
         let spread_min: f64 = if single { SPREAD_SINGLE } else { SPREAD_MIN };
         let change = new_mean - old_mean;
@@ -87,7 +85,7 @@ impl Line {
             label,
             old: old_mean.exp(),
             new: new_mean.exp(),
-            ratio: if higher_wins { (-change).exp() } else { change.exp() },
+            ratio: if higher_is_better { (-change).exp() } else { change.exp() },
             spread: spread.max(spread_min.ln_1p()).exp(),
         })
     }
@@ -129,7 +127,7 @@ fn log_stats(samples: &[f64]) -> Option<(f64, f64)> {
 /// Compares all workloads that both sides have run. `fail_over` is the greatest accepted ratio.
 /// Returns an error when the sides have no workload in common.
 pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Comparison> {
-    let mut result = Comparison { text: String::new(), worse: 0, compared: 0 };
+    let mut result = Comparison { text: String::new(), regressions: 0, compared: 0 };
     let mut seen: Vec<(&str, &str)> = Vec::new();
     for run in new {
         let key = (run.scenario.as_str(), run.workload.as_str());
@@ -164,12 +162,12 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
         let Some(line) = line else { return };
         let is_worse = !line.is_within_noise() && line.ratio > fail_over;
         result.compared += 1;
-        result.worse += usize::from(is_worse);
+        result.regressions += usize::from(is_worse);
         result.text += &line.text(human, is_worse);
     };
     let single = old.len() < 2 || new.len() < 2;
     for (name, _) in &new[0].series {
-        let (old, new) = (Side::new(old, name, single), Side::new(new, name, single));
+        let (old, new) = (Samples::new(old, name, single), Samples::new(new, name, single));
         for (label, quantile) in QUANTILES.iter().take(QUANTILES.len() - 1) {
             let label = format!("{name} {label}");
             let samples = (old.quantile(*quantile), new.quantile(*quantile));
@@ -179,26 +177,27 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
         }
     }
     for name in new[0].figures.keys() {
-        let Some((_, rising)) = FIGURES.iter().find(|(end, _)| name.ends_with(end)) else {
+        let Some((_, higher_is_better)) = FIGURES.iter().find(|(end, _)| name.ends_with(end))
+        else {
             continue;
         };
         let values = |runs: &[&Run]| -> Vec<f64> {
             runs.iter().filter_map(|run| run.figures.get(name)?.as_f64()).collect()
         };
-        let line = Line::new(name.clone(), &values(old), &values(new), single, *rising);
+        let line = Line::new(name.clone(), &values(old), &values(new), single, *higher_is_better);
         add_line(line, |value| format!("{value:.1}"));
     }
     for run in old.iter().chain(new) {
-        for fault in &run.faults {
-            result.text += &format!("  FAULT in {}: {fault}\n", run.path.display());
+        for failure in &run.failures {
+            result.text += &format!("  FAULT in {}: {failure}\n", run.path.display());
         }
     }
 }
 
 /// One series of one side as repeats: one per run, or one per interval of a single run.
-struct Side(Vec<hdrhistogram::Histogram<u64>>);
+struct Samples(Vec<hdrhistogram::Histogram<u64>>);
 
-impl Side {
+impl Samples {
     fn new(runs: &[&Run], name: &str, single: bool) -> Self {
         let slices_of = |run: &&Run| -> Vec<TimeSlice> {
             let series = run.series.iter().find(|(it, _)| it == name);
@@ -208,7 +207,7 @@ impl Side {
         if single {
             return Self(runs.concat().iter().map(TimeSlice::histogram).collect());
         }
-        Self(runs.iter().map(|slices| sum(slices)).collect())
+        Self(runs.iter().map(|slices| merge_histograms(slices)).collect())
     }
 
     /// The quantile of each repeat that has enough values; if none has, that of all together.
@@ -221,7 +220,7 @@ impl Side {
         if !repeats.is_empty() {
             return repeats;
         }
-        let mut all = crate::series::latencies();
+        let mut all = crate::series::latency_histogram();
         self.0.iter().for_each(|part| all.add(part).expect("one set of bounds"));
         Some(&all).filter(enough).map(value_of).into_iter().collect()
     }
@@ -266,21 +265,21 @@ mod tests {
     fn only_slowdowns_over_the_threshold_are_regressions() {
         let old = runs(1..4, 100_000, u64::MAX);
         let same = compare(&old, &runs(4..7, 100_000, u64::MAX), 1.1).unwrap();
-        assert_eq!(same.worse, 0, "{}", same.text);
+        assert_eq!(same.regressions, 0, "{}", same.text);
         assert!(same.text.contains("no difference seen"), "{}", same.text);
         let slow = compare(&old, &runs(4..7, 130_000, u64::MAX), 1.1).unwrap();
-        assert!(slow.worse >= 4, "{}", slow.text);
+        assert!(slow.regressions >= 4, "{}", slow.text);
         let fast = compare(&old, &runs(4..7, 70_000, u64::MAX), 1.1).unwrap();
-        assert!(fast.worse == 0 && fast.text.contains("better"), "{}", fast.text);
+        assert!(fast.regressions == 0 && fast.text.contains("better"), "{}", fast.text);
         let allowed = compare(&old, &runs(4..7, 130_000, u64::MAX), 1.5).unwrap();
-        assert!(allowed.worse == 0 && allowed.text.contains("within"), "{}", allowed.text);
+        assert!(allowed.regressions == 0 && allowed.text.contains("within"), "{}", allowed.text);
     }
 
     #[test]
     fn stalls_affect_only_tail_percentiles() {
         let verdict =
             compare(&runs(1..4, 100_000, u64::MAX), &runs(4..7, 100_000, 60), 1.1).unwrap();
-        assert_eq!(verdict.worse, 2, "{}", verdict.text);
+        assert_eq!(verdict.regressions, 2, "{}", verdict.text);
         for line in verdict.text.lines().filter(|line| line.contains("latency p")) {
             assert_eq!(line.contains("WORSE"), line.contains("p99"), "{line}");
         }
@@ -290,13 +289,13 @@ mod tests {
     fn single_runs_get_a_wider_spread() {
         let old = runs(1..2, 100_000, u64::MAX);
         let verdict = compare(&old, &runs(2..3, 112_000, u64::MAX), 1.1).unwrap();
-        assert_eq!(verdict.worse, 0, "{}", verdict.text);
+        assert_eq!(verdict.regressions, 0, "{}", verdict.text);
         let verdict = compare(&old, &runs(2..3, 150_000, u64::MAX), 1.1).unwrap();
-        assert!(verdict.worse >= 3, "{}", verdict.text);
+        assert!(verdict.regressions >= 3, "{}", verdict.text);
     }
 
     #[test]
-    fn a_common_workload_without_a_common_figure_is_an_error() {
+    fn comparison_without_common_figure_fails() {
         let mut empty = run(1, 1_000, u64::MAX);
         empty.series.clear();
         empty.figures.clear();
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_common_is_an_error() {
+    fn comparison_without_common_workload_fails() {
         let mut other = run(1, 1_000, u64::MAX);
         other.workload = "else".into();
         assert!(compare(&[run(1, 1_000, u64::MAX)], &[other], 1.1).is_err());

@@ -1,7 +1,7 @@
 //! Draws latency curves as SVG: by percentile on a log scale, and over time.
 
 use super::file::Run;
-use super::{human_ns, sum};
+use super::{human_ns, merge_histograms};
 use crate::series::TimeSlice;
 use hdrhistogram::Histogram;
 use std::fmt::Write;
@@ -29,7 +29,6 @@ const CURVES_MAX: usize = 12;
 /// repeat them with dashes.
 const COLOURS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9"];
 
-/// One curve to draw.
 struct Curve<'a> {
     name: String,
     /// All repeats together.
@@ -41,19 +40,19 @@ struct Curve<'a> {
 }
 
 /// A logarithmic axis of nanoseconds that spans whole decades.
-struct Decades {
+struct LogAxis {
     low: f64,
     high: f64,
 }
 
-impl Decades {
+impl LogAxis {
     fn spanning(values: impl Iterator<Item = u64>) -> Self {
-        let (mut least, mut most) = (f64::MAX, f64::MIN);
+        let (mut min, mut max) = (f64::MAX, f64::MIN);
         for value in values {
             let log = (value.max(1) as f64).log10();
-            (least, most) = (least.min(log), most.max(log));
+            (min, max) = (min.min(log), max.max(log));
         }
-        let (low, high) = if least > most { (3.0, 9.0) } else { (least.floor(), most.ceil()) };
+        let (low, high) = if min > max { (3.0, 9.0) } else { (min.floor(), max.ceil()) };
         Self { low, high: high.max(low + 1.0) }
     }
 
@@ -69,7 +68,7 @@ pub fn svg(runs: &[Run]) -> String {
     let mut curves: Vec<Curve<'_>> = Vec::new();
     for run in runs {
         for (name, slices) in &run.series {
-            let (name, total) = (format!("{name}: {}", run.title()), sum(slices));
+            let (name, total) = (format!("{name}: {}", run.title()), merge_histograms(slices));
             if let Some(curve) = curves.iter_mut().find(|curve| curve.name == name) {
                 curve.total.add(total).expect("one set of bounds");
                 continue;
@@ -90,11 +89,12 @@ pub fn svg(runs: &[Run]) -> String {
          font-family=\"sans-serif\" font-size=\"12\">\n\
          <rect width=\"{width}\" height=\"{height}\" fill=\"white\"/>\n"
     );
-    percentiles(&curves, MARGIN, &mut out);
-    over_time(&curves, MARGIN + PANEL + GAP, &mut out);
+    draw_percentiles(&curves, MARGIN, &mut out);
+    draw_over_time(&curves, MARGIN + PANEL + GAP, &mut out);
     let mut y = 2.0 * (PANEL + GAP) + MARGIN - 20.0;
     for curve in &curves {
-        let (colour, dashes, name) = (curve.colour, curve.dashes, escaped(&shortened(&curve.name)));
+        let (colour, dashes, name) =
+            (curve.colour, curve.dashes, escape_xml(&truncate_name(&curve.name)));
         let _ = writeln!(
             out,
             "<line x1=\"{MARGIN}\" x2=\"{}\" y1=\"{y}\" y2=\"{y}\" stroke=\"{colour}\" \
@@ -111,10 +111,10 @@ pub fn svg(runs: &[Run]) -> String {
 }
 
 /// The upper panel: latency by percentile. Each further nine takes the same width.
-fn percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
+fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let totals = curves.iter().map(|curve| &curve.total);
-    let ends = totals.flat_map(|total| [total.value_at_quantile(0.0), total.max()]);
-    let axis = Decades::spanning(ends);
+    let extremes = totals.flat_map(|total| [total.value_at_quantile(0.0), total.max()]);
+    let axis = LogAxis::spanning(extremes);
     frame("latency by percentile", &axis, top, out);
     let x = |nines: f64| MARGIN + WIDTH * nines / NINES_MAX;
     for (nines, label) in
@@ -137,7 +137,7 @@ fn percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
 }
 
 /// The lower panel: median and 99th percentile of each interval.
-fn over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
+fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let mut seconds: f64 = 0.0;
     let mut drawn = Vec::new();
     for curve in curves {
@@ -151,7 +151,7 @@ fn over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
         }
         drawn.push(points);
     }
-    let axis = Decades::spanning(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
+    let axis = LogAxis::spanning(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
     frame("latency over time: p50 thin, p99 thick", &axis, top, out);
     let x = |at: f64| MARGIN + WIDTH * at / seconds.max(1e-9);
     for part in 0..=4 {
@@ -165,7 +165,7 @@ fn over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
 }
 
 /// The panel's border and title, and a line for each decade.
-fn frame(title: &str, axis: &Decades, top: f64, out: &mut String) {
+fn frame(title: &str, axis: &LogAxis, top: f64, out: &mut String) {
     let _ = writeln!(
         out,
         "<rect x=\"{MARGIN}\" y=\"{top}\" width=\"{WIDTH}\" height=\"{PANEL}\" fill=\"none\" \
@@ -193,8 +193,9 @@ fn tick(x: f64, label: &str, top: f64, out: &mut String) {
     text(x, bottom + 16.0, "middle", label, out);
 }
 
-fn text(x: f64, y: f64, anchor: &str, what: &str, out: &mut String) {
-    let _ = writeln!(out, "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{what}</text>");
+fn text(x: f64, y: f64, anchor: &str, content: &str, out: &mut String) {
+    let _ =
+        writeln!(out, "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{content}</text>");
 }
 
 fn line(
@@ -213,16 +214,14 @@ fn line(
     );
 }
 
-/// Cuts a name to the length of a line.
-fn shortened(name: &str) -> String {
+fn truncate_name(name: &str) -> String {
     if name.chars().count() <= LEGEND_COLUMNS {
         return name.to_owned();
     }
     name.chars().take(LEGEND_COLUMNS - 1).chain(['…']).collect()
 }
 
-/// Escapes text for XML.
-fn escaped(text: &str) -> String {
+fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 

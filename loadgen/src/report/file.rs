@@ -4,7 +4,7 @@
 //! Values are nanoseconds. An entry's tag is the name of its series, and each entry is one
 //! interval. All entries of a tag together cover the run.
 
-use super::{Report, human_ns, sum, table};
+use super::{Report, human_ns, merge_histograms, table};
 use crate::series::TimeSlice;
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::interval_log::{
@@ -17,18 +17,16 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// The start of the comment line.
-const MARK: &str = "#nacre-loadgen ";
+const COMMENT_PREFIX: &str = "#nacre-loadgen ";
 
 /// The log's fourth column has the largest value, in milliseconds by convention.
 const NS_PER_MS: f64 = 1e6;
 
-/// The extension of result files.
 pub const EXTENSION: &str = "hlog";
 
 /// Maximum depth of nested result directories.
 const DEPTH_MAX: usize = 3;
 
-/// Maximum size of a result file.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 impl Report {
@@ -44,9 +42,9 @@ impl Report {
         let document = json!({
             "target": self.target, "scenario": self.scenario, "workload": self.workload,
             "context": context(), "figures": self.figures, "notes": self.notes,
-            "faults": self.faults,
+            "faults": self.failures,
         });
-        let mut bytes = format!("{MARK}{document}\n").into_bytes();
+        let mut bytes = format!("{COMMENT_PREFIX}{document}\n").into_bytes();
         let mut serializer = V2DeflateSerializer::new();
         let mut writer = IntervalLogWriterBuilder::new()
             .add_comment("[values in nanoseconds]")
@@ -96,7 +94,7 @@ pub struct Run {
     pub context: Map<String, Value>,
     pub figures: Map<String, Value>,
     pub notes: Vec<String>,
-    pub faults: Vec<String>,
+    pub failures: Vec<String>,
     /// Series by name, in the order of the file.
     pub series: Vec<(String, Vec<TimeSlice>)>,
 }
@@ -115,7 +113,7 @@ impl Run {
 
     fn parse(path: &Path, bytes: &[u8]) -> Result<Self, String> {
         let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-        let document = text.lines().find_map(|line| line.strip_prefix(MARK));
+        let document = text.lines().find_map(|line| line.strip_prefix(COMMENT_PREFIX));
         let document = document.ok_or("not a result of nacre-loadgen")?;
         let mut document: Map<String, Value> =
             serde_json::from_str(document).map_err(|error| error.to_string())?;
@@ -137,7 +135,7 @@ impl Run {
             context: object(take("context")),
             figures: object(take("figures")),
             notes: strings(take("notes")),
-            faults: strings(take("faults")),
+            failures: strings(take("faults")),
             series: series(bytes)?,
         })
     }
@@ -172,7 +170,7 @@ impl Run {
             lines.push((name.clone(), text));
         }
         for (name, slices) in &self.series {
-            let count = sum(slices).len();
+            let count = merge_histograms(slices).len();
             lines.push((format!("{name} values"), format!("{count} in {}", slices.len())));
         }
         for name in ["host", "kernel", "cpu", "cores_usable", "loadgen", "commit", "command"] {
@@ -184,8 +182,8 @@ impl Run {
         for note in &self.notes {
             text += &format!("  NOTE: {note}\n");
         }
-        for fault in &self.faults {
-            text += &format!("  FAULT: {fault}\n");
+        for failure in &self.failures {
+            text += &format!("  FAULT: {failure}\n");
         }
         text
     }
@@ -214,10 +212,10 @@ fn series(bytes: &[u8]) -> Result<Vec<(String, Vec<TimeSlice>)>, String> {
             continue;
         };
         let tag = entry.tag().map_or("", |tag| tag.as_str());
-        let stretch = parse_slice(&entry)?;
+        let slice = parse_slice(&entry)?;
         match all.iter_mut().find(|(name, _)| name == tag) {
-            Some((_, slices)) => slices.push(stretch),
-            None => all.push((tag.to_owned(), vec![stretch])),
+            Some((_, slices)) => slices.push(slice),
+            None => all.push((tag.to_owned(), vec![slice])),
         }
     }
     Ok(all)
@@ -229,7 +227,7 @@ fn parse_slice(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
         .deserialize(&mut bytes.as_slice())
         .map_err(|error| format!("{error:?}"))?;
     // Converts the histogram to our own range, whatever the file's is.
-    let mut histogram = crate::series::latencies();
+    let mut histogram = crate::series::latency_histogram();
     match histogram.add(&read) {
         Ok(()) => Ok(TimeSlice::new(entry.start_timestamp(), entry.duration(), &histogram)),
         Err(error) => Err(format!("{error:?}")),
@@ -262,7 +260,7 @@ fn from_base64(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::series::{Series, latencies, record};
+    use crate::series::{Series, latency_histogram, record};
     use std::time::Duration;
 
     #[test]
@@ -275,15 +273,15 @@ mod tests {
         let mut report = Report::new("nacre", "test", "x".into());
         report.series("latency", "latency", &series);
         report.figure("requests_per_s", 4.25, "requests/s", "4".into());
-        report.fault("something".into());
+        report.fail("something".into());
         let run = Run::parse(Path::new("f"), &report.log().unwrap()).unwrap();
         assert_eq!(run.title(), report.title());
-        assert_eq!(run.faults, ["something"]);
+        assert_eq!(run.failures, ["something"]);
         assert_eq!(run.figures["requests_per_s"], 4.25);
         let (name, slices) = &run.series[0];
         assert_eq!((name.as_str(), slices.len()), ("latency", 4));
         assert_eq!(slices[3].start, Duration::from_secs(3));
-        assert_eq!(&sum(slices), series.total());
+        assert_eq!(&merge_histograms(slices), series.total());
         let text = run.text();
         assert!(text.contains("FAULT: something") && text.contains("4.250"), "{text}");
     }
@@ -291,7 +289,7 @@ mod tests {
     #[test]
     fn invalid_result_files_are_rejected() {
         let mut report = Report::new("nacre", "test", "x".into());
-        let mut histogram = latencies();
+        let mut histogram = latency_histogram();
         record(&mut histogram, 5);
         report.histogram("a", "a", &histogram, Duration::from_secs(1));
         let good = String::from_utf8(report.log().unwrap()).unwrap();

@@ -1,12 +1,12 @@
 //! Merges the reports of the threads of a run, which measured during the same time.
 
-use super::{Line, Report, Source, human_bytes, sum};
+use super::{Line, Report, Source, human_bytes, merge_histograms};
 use crate::series::TimeSlice;
 use std::collections::BTreeMap;
 
 /// How the threads' values of a figure are combined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rule {
+enum MergeRule {
     /// Counts and rates.
     Sum,
     /// A cost of a whole process, which each thread has divided by its own events only.
@@ -17,7 +17,7 @@ enum Rule {
     Max,
 }
 
-impl Rule {
+impl MergeRule {
     fn new(name: &str, is_count: bool) -> Self {
         if is_count || name.ends_with("_per_s") {
             Self::Sum
@@ -52,14 +52,14 @@ impl Report {
             merged.hidden_figure(name, rule(&parts, name).apply(&values));
         }
         for line in parts.iter().flat_map(|part| &part.lines) {
-            if merged.lines.iter().any(|known| known.source == line.source) {
+            if merged.lines.iter().any(|existing| existing.source == line.source) {
                 continue;
             }
             match &line.source {
                 Source::Text => {}
                 Source::Series(name) => {
                     let slices = merge_slices(&parts, name);
-                    merged.add_slices(name, &line.label, &sum(&slices), slices);
+                    merged.add_slices(name, &line.label, &merge_histograms(&slices), slices);
                 }
                 Source::Count(name) | Source::Figure(name) => {
                     let text = text(&parts, line, name, merged.get(name).unwrap_or_default());
@@ -70,15 +70,15 @@ impl Report {
         for (index, part) in parts.iter().enumerate() {
             let labelled = |text: &String| format!("thread {index}: {text}");
             merged.notes.extend(part.notes.iter().map(labelled));
-            merged.faults.extend(part.faults.iter().map(labelled));
+            merged.failures.extend(part.failures.iter().map(labelled));
         }
         merged
     }
 }
 
-fn rule(parts: &[Report], name: &str) -> Rule {
+fn rule(parts: &[Report], name: &str) -> MergeRule {
     let mut lines = parts.iter().flat_map(|part| &part.lines);
-    Rule::new(name, lines.any(|line| matches!(&line.source, Source::Count(it) if it == name)))
+    MergeRule::new(name, lines.any(|line| matches!(&line.source, Source::Count(it) if it == name)))
 }
 
 /// The text of a merged figure: that of a thread with the same value, if there is one.
@@ -99,7 +99,10 @@ fn merge_slices(parts: &[Report], name: &str) -> Vec<TimeSlice> {
     for slice in series.flat_map(|(_, slices)| slices) {
         by_start.entry(slice.start).or_default().push(slice.clone());
     }
-    by_start.values().map(|it| TimeSlice::new(it[0].start, it[0].length, &sum(it))).collect()
+    by_start
+        .values()
+        .map(|it| TimeSlice::new(it[0].start, it[0].length, &merge_histograms(it)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -123,14 +126,14 @@ mod tests {
     #[test]
     fn merged_figures_cover_all_threads() {
         let mut slow = part(5, 900, 0.75);
-        slow.fault("lost 1".into());
+        slow.fail("lost 1".into());
         let merged = Report::merge(vec![part(95, 100, 0.5), slow]);
         let get = |name| merged.get(name).unwrap();
         assert_eq!((get("pushes"), get("requests_per_s")), (100.0, 100.0));
         assert!((get("server_cpu_us_per_request") - 10.0).abs() < 1e-9);
         assert_eq!((get("latency_ns_p90"), get("latency_ns_p99")), (100.0, 900.0));
         let slices = &merged.histograms[0].1;
-        assert_eq!((slices.len(), sum(slices).len()), (1, 100));
+        assert_eq!((slices.len(), merge_histograms(slices).len()), (1, 100));
         let text = merged.text();
         assert!(text.contains("0.75 busy") && text.contains("FAULT: thread 1: lost 1"), "{text}");
     }

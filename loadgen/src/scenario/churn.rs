@@ -3,20 +3,19 @@
 //! it takes until every subscriber of the service has received the change.
 
 use super::Target;
-use super::crowd::CrowdSettings;
-use super::crowd::phases::{self, Phases};
+use super::clients::GroupSettings;
+use super::clients::phases::{self, Phases};
 use crate::report::Report;
 use std::io;
 use std::time::Duration;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
     /// Clients before memory is measured for the first time.
     pub warmup_clients: usize,
     /// Registrations and subscriptions of each client; at most 100.
-    pub each: usize,
+    pub per_client: usize,
     /// Instances and subscribers of each service.
     pub per_service: usize,
     pub metadata_bytes: usize,
@@ -31,7 +30,7 @@ pub struct Plan {
 }
 
 /// The completed steps of a client, two per registration, are counted in a byte.
-pub const EACH_MAX: usize = 100;
+pub const PER_CLIENT_MAX: usize = 100;
 
 /// Connects the clients, changes metadata, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
@@ -39,8 +38,8 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         "{} clients, {} registrations and {} subscriptions each, {} a service, {} B metadata, \
          {} % change every {} s, keep-alive {} s, held {} s",
         plan.clients,
-        plan.each,
-        plan.each,
+        plan.per_client,
+        plan.per_client,
         plan.per_service,
         plan.metadata_bytes,
         plan.changers_percent,
@@ -48,9 +47,9 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.keepalive.as_secs_f64(),
         plan.hold.as_secs_f64()
     );
-    let settings = CrowdSettings {
+    let settings = GroupSettings {
         clients: plan.clients,
-        each: plan.each.clamp(1, EACH_MAX),
+        per_client: plan.per_client.clamp(1, PER_CLIENT_MAX),
         per_service: plan.per_service,
         metadata_bytes: plan.metadata_bytes,
         keepalive: plan.keepalive,
@@ -61,7 +60,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     };
     let phases =
         Phases { warmup_clients: plan.warmup_clients, settle: plan.settle, hold: plan.hold };
-    target.in_threads("churn", workload, |target, report| {
+    target.run_on_threads("churn", workload, |target, report| {
         phases::connect(settings.clone(), &phases, target, report)?.hold(&phases, target, report)
     })
 }

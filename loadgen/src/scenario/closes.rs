@@ -48,21 +48,20 @@ const KERNEL_BYTES_MAX: u64 = 64 << 20;
 /// MiB.
 const SERVER_BYTES_MAX: u64 = 16 << 20;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Clients that connect first and stay idle.
-    pub stay: usize,
+    pub idle_clients: usize,
     /// Connections to open and close.
     pub connections: usize,
     /// How long the server may take to close a connection, and the kernel to release the last one.
     pub timeout: Duration,
     /// Nothing else runs on this machine: open files and memory are checked, too.
-    pub alone: bool,
+    pub is_dedicated_host: bool,
 }
 
 /// Opens the connections and counts how they ended.
-struct Cycler<'a> {
+struct ConnectionCycler<'a> {
     plan: &'a Plan,
     address: SocketAddr,
     done: usize,
@@ -72,7 +71,7 @@ struct Cycler<'a> {
 
 /// Runs the scenario and reports. The server must run on this machine.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    let (stay, connections) = (plan.stay, plan.connections);
+    let (stay, connections) = (plan.idle_clients, plan.connections);
     let workload = format!("{connections} connections come and go beside {stay} clients");
     let mut report = Report::new(&target.name, "closes", workload);
     let address = target.address;
@@ -85,9 +84,9 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         return Err(io::Error::other(reason));
     }
     let started = clock::now();
-    let mut cycler = Cycler { plan, address, done: 0, closed_by_server: 0, unclosed: 0 };
+    let mut cycler = ConnectionCycler { plan, address, done: 0, closed_by_server: 0, unclosed: 0 };
     if let Err(error) = cycler.run(started) {
-        report.fault(format!("after {} connections: {error}", cycler.done));
+        report.fail(format!("after {} connections: {error}", cycler.done));
     }
     cycler.report(started.elapsed(), &mut report);
     let ended = clock::now();
@@ -101,7 +100,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     Ok(report)
 }
 
-impl Cycler<'_> {
+impl ConnectionCycler<'_> {
     fn run(&mut self, started: Instant) -> Result<(), RawError> {
         let total = self.plan.connections;
         let mut progress = Progress::new("connections", 0, total as u64, 0);
@@ -119,9 +118,9 @@ impl Cycler<'_> {
         let mut invalid = Vec::with_capacity(count);
         for at in 0..count {
             let stream = TcpStream::connect_timeout(&self.address, self.plan.timeout)?;
-            let mut peer = RawPeer::over(stream)?;
+            let mut peer = RawPeer::from_stream(stream)?;
             if at % 2 == 0 || self.unclosed >= UNCLOSED_MAX {
-                peer.greet(&[])?;
+                peer.send_preface(&[])?;
                 valid.push(peer);
             } else {
                 peer.send(NO_PREFACE)?;
@@ -153,7 +152,7 @@ impl Cycler<'_> {
         if self.unclosed > 0 {
             let (count, seconds) = (self.unclosed, self.plan.timeout.as_secs_f64());
             let more = if count >= UNCLOSED_MAX { "; the client closed the others" } else { "" };
-            report.fault(format!("{count} not closed by the server within {seconds} s{more}"));
+            report.fail(format!("{count} not closed by the server within {seconds} s{more}"));
         }
         if interrupt::is_interrupted() {
             report.note("interrupted: figures are of the part that was run".to_owned());
@@ -165,7 +164,7 @@ impl Cycler<'_> {
 /// release them.
 fn has_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
     after.sockets() > before.sockets()
-        || (plan.alone && after.files > before.files + FILES_TOLERANCE)
+        || (plan.is_dedicated_host && after.files > before.files + FILES_TOLERANCE)
 }
 
 /// Compares the resource usage after the last connection with that before the first.
@@ -174,28 +173,27 @@ fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, repo
     report.count("sockets_kept", leaked, "server's sockets kept");
     report.line("server's sockets", format!("{} -> {}", before.states(), after.states()));
     if leaked > 0 {
-        report
-            .fault(format!("{leaked} sockets of closed connections are still held by the server"));
+        report.fail(format!("{leaked} sockets of closed connections are still held by the server"));
     }
     let files = after.files.saturating_sub(before.files);
     let text = format!("{} -> {}", before.files, after.files);
     report.figure("files_grown", files as f64, "open files", text);
-    if plan.alone && files > FILES_TOLERANCE {
-        report.fault(format!("{files} files more are open on this machine"));
+    if plan.is_dedicated_host && files > FILES_TOLERANCE {
+        report.fail(format!("{files} files more are open on this machine"));
     }
     let grown = after.kernel_bytes.saturating_sub(before.kernel_bytes);
     let bytes = |count: u64| human_bytes(count as f64);
     let text = format!("{} -> {}", bytes(before.kernel_bytes), bytes(after.kernel_bytes));
     report.figure("kernel_bytes_grown", grown as f64, "kernel memory", text);
-    if plan.alone && grown > KERNEL_BYTES_MAX {
-        report.fault(format!("the kernel holds {} more", bytes(grown)));
+    if plan.is_dedicated_host && grown > KERNEL_BYTES_MAX {
+        report.fail(format!("the kernel holds {} more", bytes(grown)));
     }
     if let (Some(before), Some(after)) = (before.server_bytes, after.server_bytes) {
         let grown = after.saturating_sub(before);
         let text = format!("{} -> {}", bytes(before), bytes(after));
         report.figure("server_bytes_grown", grown as f64, "server resident", text);
-        if plan.alone && grown > SERVER_BYTES_MAX {
-            report.fault(format!("the server holds {} more", bytes(grown)));
+        if plan.is_dedicated_host && grown > SERVER_BYTES_MAX {
+            report.fail(format!("the server holds {} more", bytes(grown)));
         }
     }
 }

@@ -11,7 +11,7 @@ mod listener;
 pub(super) mod wire;
 
 use super::schedule::Schedule;
-use super::{Costs, Target, report_counts, report_lost, report_wrong};
+use super::{CostSnapshot, Target, report_counts, report_lost, report_wrong};
 use crate::check::ResponseChecker;
 use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::progress::Progress;
@@ -47,7 +47,7 @@ const IN_FLIGHT: usize = 64;
 pub const CONFIGS_MAX: usize = 1 << 24;
 
 /// Maximum number of configs per client: the index among them has 8 bits in a tag.
-pub const EACH_MAX: usize = 255;
+pub const PER_CLIENT_MAX: usize = 255;
 
 /// The low byte of a tag is the kind of call. The rest is a config, or an index among the client's
 /// configs.
@@ -59,13 +59,12 @@ const TAG_KEEPALIVE: u32 = 5;
 const TAG_REMOVE: u32 = 6;
 const TAG_LISTEN_ALL: u32 = 7;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
     pub configs: usize,
     /// Configs that each client listens to.
-    pub each: usize,
+    pub per_client: usize,
     pub content_bytes: usize,
     /// Publishes and queries per second.
     pub publish_rate: usize,
@@ -83,22 +82,22 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.clients,
         plan.configs,
         plan.content_bytes,
-        plan.each,
+        plan.per_client,
         plan.publish_rate,
         plan.query_rate,
         plan.hold.as_secs_f64()
     );
     target.check_divisible(plan.clients, "clients")?;
-    target.check_divisible(plan.configs / plan.each.max(1), "sets of configs")?;
+    target.check_divisible(plan.configs / plan.per_client.max(1), "sets of configs")?;
     // Each thread has its own configs, with as many listeners each as in a single-threaded run.
-    target.in_threads("config", workload, |target, report| {
+    target.run_on_threads("config", workload, |target, report| {
         let team = &target.team;
         let plan = Plan {
             clients: team.share(plan.clients),
             configs: team.share(plan.configs),
             publish_rate: team.share(plan.publish_rate),
             query_rate: team.share(plan.query_rate),
-            run: team.name(&plan.run),
+            run: team.name_prefix(&plan.run),
             ..*plan
         };
         run_thread(&plan, target, report)
@@ -109,25 +108,25 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     let mut drive = target.event_loop("config", plan.clients)?;
     let mut clients = ConfigClients::new(plan);
     drive.open(plan.clients, &mut clients)?;
-    clients.for_all("configs published", TAG_PUBLISH, &mut drive)?;
+    clients.run_for_all_configs("configs published", TAG_PUBLISH, &mut drive)?;
     if let (1.., reason) = clients.checkers[0].wrong() {
         let reason = reason.unwrap_or_default();
         return Err(io::Error::other(format!("the configs cannot be published: {reason}")));
     }
     clients.listen(&mut drive)?;
-    target.team.barrier(|| clients.hold(team::POLL, &mut drive))?;
+    target.team.barrier(|| clients.hold(team::POLL_INTERVAL, &mut drive))?;
     drive.limit_sends(WORK_PER_TURN);
     let server = target.server.as_ref();
-    clients.measure(&mut drive);
-    let before = Costs::now(server, &drive)?;
+    clients.start_measurement(&mut drive);
+    let before = CostSnapshot::now(server, &drive)?;
     clients.hold(plan.hold, &mut drive)?;
-    let after = Costs::now(server, &drive)?;
-    let behind = clients.settle(&mut drive)?;
+    let after = CostSnapshot::now(server, &drive)?;
+    let behind = clients.wait_for_convergence(&mut drive)?;
     report.count("clients_held", drive.ready() as u64, "clients held");
     after.report_server(&before, Some(("publish", clients.published)), report);
     after.report_own(&before, report);
     clients.report(behind, &drive, report);
-    clients.for_all("configs removed", TAG_REMOVE, &mut drive)
+    clients.run_for_all_configs("configs removed", TAG_REMOVE, &mut drive)
 }
 
 #[derive(Deserialize)]
@@ -146,9 +145,9 @@ struct ConfigClients<'a> {
     publishes: Schedule,
     queries: Schedule,
     keepalives: Schedule,
-    /// Finished calls of [`ConfigClients::for_all`], and the tag that identifies them: responses to
-    /// earlier publishes may arrive during the removal.
-    ended: usize,
+    /// Finished calls of [`ConfigClients::run_for_all_configs`], and the tag that identifies them:
+    /// responses to earlier publishes may arrive during the removal.
+    completed: usize,
     counted_tag: u32,
     published: u64,
     health_check: Vec<u8>,
@@ -188,11 +187,11 @@ impl<'a> ConfigClients<'a> {
             plan,
             contents: Contents::new(plan.content_bytes),
             last_read: None,
-            listeners: Listeners::new(plan.clients, plan.each, plan.configs),
+            listeners: Listeners::new(plan.clients, plan.per_client, plan.configs),
             publishes: never,
             queries: never,
             keepalives: never,
-            ended: 0,
+            completed: 0,
             counted_tag: 0,
             published: 0,
             health_check: Script::message(&HealthCheckRequest::default()),
@@ -218,13 +217,18 @@ impl<'a> ConfigClients<'a> {
     }
 
     /// Publishes or removes every config, with a limited number of calls in progress.
-    fn for_all(&mut self, what: &'static str, tag: u32, drive: &mut EventLoop) -> io::Result<()> {
+    fn run_for_all_configs(
+        &mut self,
+        label: &'static str,
+        tag: u32,
+        drive: &mut EventLoop,
+    ) -> io::Result<()> {
         let (total, mut started) = (self.plan.configs, 0);
-        (self.ended, self.counted_tag) = (0, tag);
-        let mut progress = Progress::new(what, 0, total as u64, drive.now_ns());
+        (self.completed, self.counted_tag) = (0, tag);
+        let mut progress = Progress::new(label, 0, total as u64, drive.now_ns());
         let mut last_change = (0, drive.now_ns());
-        while self.ended < total && drive.ready() > 0 && !drive.is_interrupted() {
-            while started < total && started < self.ended + IN_FLIGHT {
+        while self.completed < total && drive.ready() > 0 && !drive.is_interrupted() {
+            while started < total && started < self.completed + IN_FLIGHT {
                 let message = match tag {
                     TAG_REMOVE => wire::remove(&self.plan.run, started),
                     _ => wire::publish(&self.plan.run, started, self.contents.text(started, 0)),
@@ -236,11 +240,11 @@ impl<'a> ConfigClients<'a> {
                 started += 1;
             }
             drive.turn(Duration::from_millis(100), self)?;
-            progress.update(self.ended as u64, drive.now_ns());
-            if self.ended != last_change.0 {
-                last_change = (self.ended, drive.now_ns());
+            progress.update(self.completed as u64, drive.now_ns());
+            if self.completed != last_change.0 {
+                last_change = (self.completed, drive.now_ns());
             } else if drive.now_ns() - last_change.1 > self.plan.timeout.as_nanos() as u64 {
-                let reason = format!("{} of {total} {what}, then no progress", self.ended);
+                let reason = format!("{} of {total} {label}, then no progress", self.completed);
                 return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
         }
@@ -251,7 +255,7 @@ impl<'a> ConfigClients<'a> {
     fn listen(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         let run = &self.plan.run;
         for client in 0..self.plan.clients {
-            let configs = (0..self.plan.each).map(|at| self.listeners.config(client, at));
+            let configs = (0..self.plan.per_client).map(|at| self.listeners.config(client, at));
             let message = wire::listen(run, configs.map(|config| (config, String::new())));
             let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
             self.buffer_full += u64::from(!started && drive.is_ready(client as u32));
@@ -259,7 +263,7 @@ impl<'a> ConfigClients<'a> {
                 drive.turn(Duration::ZERO, self)?;
             }
         }
-        let behind = self.settle(drive)?;
+        let behind = self.wait_for_convergence(drive)?;
         if behind > 0 {
             let reason = format!("{behind} listeners have no content: {:?}", self.first_wrong);
             return Err(io::Error::other(reason));
@@ -267,7 +271,7 @@ impl<'a> ConfigClients<'a> {
         Ok(())
     }
 
-    fn measure(&mut self, drive: &mut EventLoop) {
+    fn start_measurement(&mut self, drive: &mut EventLoop) {
         let (now_ns, plan) = (drive.now_ns(), self.plan);
         let second = Duration::from_secs(1);
         self.publishes = Schedule::new(second, plan.publish_rate, now_ns);
@@ -311,7 +315,7 @@ impl<'a> ConfigClients<'a> {
         for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.queries.next(now_ns) else { break };
             let (client, at) =
-                (number as usize % self.plan.clients, number as usize % self.plan.each);
+                (number as usize % self.plan.clients, number as usize % self.plan.per_client);
             let message = wire::query(&self.plan.run, self.listeners.config(client, at), false);
             let seen = u32::from(self.listeners.last_seen(client, at));
             let tag = TAG_SCHEDULED_QUERY | (at as u32) << 8 | seen << 16;
@@ -324,7 +328,7 @@ impl<'a> ConfigClients<'a> {
             self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
             self.health_check = message;
         }
-        self.take_steps(drive);
+        self.run_queued_steps(drive);
         if !self.steps.is_empty() {
             return now_ns;
         }
@@ -361,16 +365,16 @@ impl<'a> ConfigClients<'a> {
 
     /// Stops publishing, waits until each listener has the last content, and returns how many lack
     /// it.
-    fn settle(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
+    fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.publishes = Schedule::new(Duration::ZERO, 0, 0);
         self.queries = self.publishes;
-        let (mut left, mut moved_ns) = (usize::MAX, drive.now_ns());
+        let (mut left, mut progress_ns) = (usize::MAX, drive.now_ns());
         loop {
-            let now = self.listeners.behind(|client| drive.is_ready(client));
+            let now = self.listeners.count_stale(|client| drive.is_ready(client));
             if now < left {
-                (left, moved_ns) = (now, drive.now_ns());
+                (left, progress_ns) = (now, drive.now_ns());
             }
-            let waited_ns = drive.now_ns() - moved_ns;
+            let waited_ns = drive.now_ns() - progress_ns;
             let over = waited_ns > self.plan.timeout.as_nanos() as u64 || drive.is_interrupted();
             if left == 0 || over {
                 return Ok(left);
@@ -379,24 +383,23 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    /// Queues the next step of a listener.
-    fn step(&mut self, client: u32, at: usize, step: Step) {
+    fn queue_step(&mut self, client: u32, at: usize, step: Step) {
         if step != Step::Idle {
             self.steps.push_back((client, at as u8, step));
         }
     }
 
-    /// Takes some of the queued steps.
-    fn take_steps(&mut self, drive: &mut EventLoop) {
+    fn run_queued_steps(&mut self, drive: &mut EventLoop) {
         for _ in 0..WORK_PER_TURN {
             let Some((client, at, step)) = self.steps.pop_front() else { return };
             let run = &self.plan.run;
             let config = self.listeners.config(client as usize, usize::from(at));
             let (message, tag) = match step {
                 Step::Idle => continue,
-                Step::Listen(have) => {
-                    let sum = have.map_or_else(String::new, |have| self.contents.sum(config, have));
-                    (wire::listen(run, [(config, sum)]), TAG_LISTEN)
+                Step::Listen(version) => {
+                    let md5 = version
+                        .map_or_else(String::new, |version| self.contents.md5_hex(config, version));
+                    (wire::listen(run, [(config, md5)]), TAG_LISTEN)
                 }
                 Step::Query => (wire::query(run, config, true), TAG_QUERY),
             };
@@ -408,7 +411,7 @@ impl<'a> ConfigClients<'a> {
     fn on_response(&mut self, cx: &mut EventContext<'_>, kind: u32, at: usize, message: &[u8]) {
         let client = cx.client as usize;
         let is_listen = matches!(kind, TAG_LISTEN | TAG_LISTEN_ALL);
-        let good = self.checkers[if is_listen { 1 } else { 2 }].check(message);
+        let is_valid = self.checkers[if is_listen { 1 } else { 2 }].check(message);
         let body =
             nacre_client::envelope::decode(message).map(|payload| payload.body).unwrap_or_default();
         match kind {
@@ -417,13 +420,13 @@ impl<'a> ConfigClients<'a> {
                 let changed: Vec<usize> = read
                     .changed_configs
                     .iter()
-                    .filter_map(|key| wire::number(&key.data_id))
+                    .filter_map(|key| wire::config_number(&key.data_id))
                     .collect();
-                let range = if kind == TAG_LISTEN { at..at + 1 } else { 0..self.plan.each };
+                let range = if kind == TAG_LISTEN { at..at + 1 } else { 0..self.plan.per_client };
                 for at in range {
                     let differs = changed.contains(&self.listeners.config(client, at));
                     let step = self.listeners.on_listen_response(client, at, differs);
-                    self.step(cx.client, at, step);
+                    self.queue_step(cx.client, at, step);
                 }
             }
             _ => {
@@ -435,7 +438,8 @@ impl<'a> ConfigClients<'a> {
                     self.listeners.last_seen(client, at)
                 };
                 let at = at & 0xff;
-                let sequence = self.read(self.listeners.config(client, at), good, body);
+                let sequence =
+                    self.verify_content(self.listeners.config(client, at), is_valid, body);
                 self.stale += u64::from(sequence.is_some_and(|now| is_before(now, seen)));
                 if kind == TAG_QUERY {
                     let (step, delivery) = self.listeners.on_query_response(client, at, sequence);
@@ -446,15 +450,15 @@ impl<'a> ConfigClients<'a> {
                             self.content_last.record(cx.now_ns, latency_ns);
                         }
                     }
-                    self.step(cx.client, at, step);
+                    self.queue_step(cx.client, at, step);
                 }
             }
         }
     }
 
     /// Checks a queried content completely and returns its sequence number.
-    fn read(&mut self, config: usize, good: bool, body: &[u8]) -> Option<u64> {
-        if !good {
+    fn verify_content(&mut self, config: usize, is_valid: bool, body: &[u8]) -> Option<u64> {
+        if !is_valid {
             return None;
         }
         if let Some((last_config, last_body, sequence)) = &self.last_read
@@ -466,7 +470,7 @@ impl<'a> ConfigClients<'a> {
         let response =
             serde_json::from_slice::<wire::QueryResponse>(body).map_err(|e| e.to_string());
         let read = response
-            .and_then(|response| self.contents.read(config, &response.content, &response.md5));
+            .and_then(|response| self.contents.verify(config, &response.content, &response.md5));
         if let Ok(sequence) = read {
             self.last_read = Some((config, body.to_vec(), sequence));
         }
@@ -480,7 +484,7 @@ impl<'a> ConfigClients<'a> {
     fn on_notify(&mut self, cx: &mut EventContext<'_>, body: &[u8]) {
         self.notifications += 1;
         let notified = serde_json::from_slice::<Notification>(body).ok();
-        let config = notified.and_then(|notified| wire::number(&notified.data_id));
+        let config = notified.and_then(|notified| wire::config_number(&notified.data_id));
         let client = cx.client as usize;
         let Some(at) = config.and_then(|config| self.listeners.find(client, config)) else {
             self.unexpected += 1;
@@ -495,7 +499,7 @@ impl<'a> ConfigClients<'a> {
                 self.notify_last.record(cx.now_ns, latency_ns);
             }
         }
-        self.step(cx.client, at, step);
+        self.queue_step(cx.client, at, step);
     }
 
     /// Reports how much of the notification latency may be caused by the generator.
@@ -556,13 +560,13 @@ fn is_before(sequence: u64, other: u16) -> bool {
 }
 
 impl Scenario for ConfigClients<'_> {
-    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
+    fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
             Event::Response { tag, intended_ns, message } => {
                 let (kind, rest) = (tag & 0xff, (tag >> 8) as usize);
                 let latency_ns = cx.now_ns - intended_ns;
-                self.ended += usize::from(kind == self.counted_tag);
+                self.completed += usize::from(kind == self.counted_tag);
                 match kind {
                     TAG_PUBLISH => {
                         self.checkers[0].check(message);
@@ -585,7 +589,7 @@ impl Scenario for ConfigClients<'_> {
                     }
                 }
             }
-            Event::Failed { fault, .. } => {
+            Event::Failed { error: fault, .. } => {
                 self.failed += 1;
                 self.first_wrong.get_or_insert_with(|| fault.to_string());
             }

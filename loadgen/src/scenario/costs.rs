@@ -15,7 +15,7 @@ const OWN_CPU_MAX: f64 = 0.9;
 const STARVED_MAX: f64 = 0.05;
 
 /// CPU time and memory that the server and one of the generator's threads have used so far.
-pub(super) struct Costs {
+pub(super) struct CostSnapshot {
     /// False when the server's process is not measured, or has ended.
     has_server: bool,
     server_cpu_ns: u64,
@@ -27,7 +27,7 @@ pub(super) struct Costs {
     pub(super) at_ns: u64,
 }
 
-impl Costs {
+impl CostSnapshot {
     /// The current values. Those of the server are zero when it is not measured.
     pub(super) fn now(server: Option<&Probe>, drive: &EventLoop) -> io::Result<Self> {
         Self::at(server, drive.now_ns())
@@ -37,7 +37,11 @@ impl Costs {
     /// what happened.
     pub(super) fn at(server: Option<&Probe>, at_ns: u64) -> io::Result<Self> {
         let all = |probe: &Probe| {
-            Ok::<_, io::Error>((probe.cpu_ns()?, probe.starved_ns()?, probe.resident_bytes()?))
+            Ok::<_, io::Error>((
+                probe.cpu_ns()?,
+                probe.run_queue_wait_ns()?,
+                probe.resident_bytes()?,
+            ))
         };
         let server = server.and_then(|probe| all(probe).ok());
         let own = all(&Probe::current_thread())?;
@@ -54,9 +58,9 @@ impl Costs {
         })
     }
 
-    /// `ns_of` as a share of the time since `before`.
-    fn share(&self, before: &Self, ns_of: fn(&Self) -> u64) -> f64 {
-        let ns = ns_of(self).saturating_sub(ns_of(before)) as f64;
+    /// The growth of `metric_ns` as a share of the time since `before`.
+    fn share(&self, before: &Self, metric_ns: fn(&Self) -> u64) -> f64 {
+        let ns = metric_ns(self).saturating_sub(metric_ns(before)) as f64;
         ns / (self.at_ns - before.at_ns).max(1) as f64
     }
 
@@ -97,11 +101,16 @@ impl Costs {
         let text = format!("{:.2} % of a core{}", share * 100.0, starved_text(starved));
         report.figure("server_cpu_share", share, "server CPU", text);
         report.hidden_figure("server_starved_share", starved);
-        if let Some((what, done)) = done {
+        if let Some((item, done)) = done {
             let cpu_ns = self.server_cpu_ns.saturating_sub(before.server_cpu_ns) as f64;
-            let each = cpu_ns / 1e3 / done.max(1) as f64;
-            let name = format!("server_cpu_us_per_{what}");
-            report.figure(&name, each, &format!("server CPU/{what}"), format!("{each:.3} µs"));
+            let us_per_item = cpu_ns / 1e3 / done.max(1) as f64;
+            let name = format!("server_cpu_us_per_{item}");
+            report.figure(
+                &name,
+                us_per_item,
+                &format!("server CPU/{item}"),
+                format!("{us_per_item:.3} µs"),
+            );
         }
         let resident = self.server_resident as f64;
         let text = human_bytes(resident);
@@ -126,30 +135,36 @@ impl Costs {
         if clients == 0 {
             return;
         }
-        let each = |after: u64, before: u64| (after as f64 - before as f64) / clients as f64;
+        let per_client = |after: u64, before: u64| (after as f64 - before as f64) / clients as f64;
         if self.has_server && before.has_server {
-            let bytes = each(self.server_resident, before.server_resident);
+            let bytes = per_client(self.server_resident, before.server_resident);
             let text = human_bytes(bytes);
             report.figure("server_bytes_per_client", bytes, "server memory/client", text);
         }
-        let bytes = each(self.own_resident, before.own_resident);
+        let bytes = per_client(self.own_resident, before.own_resident);
         report.figure("own_bytes_per_client", bytes, "generator memory/client", human_bytes(bytes));
     }
 
     /// Reports the CPU time of both sides since `before` per item.
-    pub(super) fn report_each(&self, before: &Self, what: &str, done: u64, report: &mut Report) {
+    pub(super) fn report_cpu_per_item(
+        &self,
+        before: &Self,
+        item: &str,
+        done: u64,
+        report: &mut Report,
+    ) {
         let each = |after: u64, before: u64| {
             after.saturating_sub(before) as f64 / 1e3 / done.max(1) as f64
         };
         let own = each(self.own_cpu_ns, before.own_cpu_ns);
         let mut text = format!("generator {own:.1} µs");
-        report.hidden_figure(&format!("own_cpu_us_per_{what}"), own);
+        report.hidden_figure(&format!("own_cpu_us_per_{item}"), own);
         if self.has_server && before.has_server {
             let server = each(self.server_cpu_ns, before.server_cpu_ns);
             text = format!("server {server:.1} µs, {text}");
-            report.hidden_figure(&format!("server_cpu_us_per_{what}"), server);
+            report.hidden_figure(&format!("server_cpu_us_per_{item}"), server);
         }
-        report.line(&format!("CPU/{what}"), text);
+        report.line(&format!("CPU/{item}"), text);
     }
 
     /// Adds a remark when the generator limited a rate since `before`, not the server.

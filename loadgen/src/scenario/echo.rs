@@ -5,7 +5,7 @@
 //! the cost of its protocol layers. The bytes are counted, not parsed. A server must not respond
 //! with more than was requested.
 
-use super::{Costs, Target, report_losses};
+use super::{CostSnapshot, Target, report_losses};
 use crate::drive::sources::SourceAddresses;
 use crate::drive::{CONNECT_TIMEOUT, CONNECTING_MAX, count_reason};
 use crate::engine::{Address, Engine, Event, interrupt};
@@ -27,9 +27,8 @@ pub const RESPONSE_BYTES: usize = 111;
 const PADDING: u8 = 7;
 
 /// How long to wait for missing responses after the end.
-const DRAIN: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub connections: usize,
@@ -42,7 +41,6 @@ pub struct Plan {
     pub duration: Duration,
 }
 
-/// The state of one connection.
 #[derive(Debug, Default)]
 struct Connection {
     connected: bool,
@@ -82,7 +80,6 @@ struct Load {
     latency: Series,
 }
 
-/// The event loop: engine, clock, load.
 struct Echo {
     engine: Engine,
     load: Load,
@@ -96,18 +93,18 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let mut echo = Echo::new(plan)?;
     echo.connect(target)?;
     for at in 0..plan.in_flight {
-        echo.load.begin((at % plan.connections) as u32, echo.now_ns);
+        echo.load.queue_request((at % plan.connections) as u32, echo.now_ns);
     }
     let server = target.server.as_ref();
     let begin_ns = echo.now_ns + plan.warmup.as_nanos() as u64;
     echo.load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     echo.load.latency.begin(begin_ns, plan.duration);
     echo.run_until(begin_ns)?;
-    let before = Costs::at(server, echo.now_ns)?;
+    let before = CostSnapshot::at(server, echo.now_ns)?;
     echo.load.done = 0;
     echo.run_until(echo.load.window.1)?;
     let done = echo.load.done;
-    let after = Costs::at(server, echo.now_ns)?;
+    let after = CostSnapshot::at(server, echo.now_ns)?;
     echo.drain()?;
     let workload = format!(
         "{} bytes for {}: {} connections, closed loop, {} in flight, {} s",
@@ -122,8 +119,8 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     after.report_requests(&before, done, &load.latency, &mut report);
     report_losses(load.lost, &load.reasons, &mut report);
     if load.in_flight > 0 {
-        let (count, seconds) = (load.in_flight, DRAIN.as_secs());
-        report.fault(format!("{count} requests unanswered {seconds} s after the end"));
+        let (count, seconds) = (load.in_flight, DRAIN_TIMEOUT.as_secs());
+        report.fail(format!("{count} requests unanswered {seconds} s after the end"));
     }
     Ok(report)
 }
@@ -189,7 +186,7 @@ impl Echo {
     /// Stops starting requests and waits for the outstanding responses.
     fn drain(&mut self) -> io::Result<()> {
         self.load.stopping = true;
-        let end_ns = self.now_ns + DRAIN.as_nanos() as u64;
+        let end_ns = self.now_ns + DRAIN_TIMEOUT.as_nanos() as u64;
         while self.load.in_flight > 0 && self.now_ns < end_ns && self.load.connected > 0 {
             self.turn(Duration::from_millis(10))?;
         }
@@ -215,7 +212,7 @@ impl Echo {
         self.now_ns = self.epoch.elapsed().as_nanos() as u64;
         let (now_ns, mut closing) = (self.now_ns, Vec::new());
         engine.reap(|at, event| {
-            if let Err(reason) = load.event(at, event, now_ns) {
+            if let Err(reason) = load.on_event(at, event, now_ns) {
                 load.on_lost(at, reason);
                 closing.push(at);
             }
@@ -227,7 +224,7 @@ impl Echo {
 
 impl Load {
     /// Adds a request to the next batch of a connection.
-    fn begin(&mut self, at: u32, now_ns: u64) {
+    fn queue_request(&mut self, at: u32, now_ns: u64) {
         let conn = &mut self.conns[at as usize];
         conn.started_ns.push_back(now_ns);
         conn.queued += 1;
@@ -243,7 +240,7 @@ impl Load {
     }
 
     /// Handles an event of a connection. An error closes the connection.
-    fn event(&mut self, at: u32, event: Event<'_>, now_ns: u64) -> Result<(), String> {
+    fn on_event(&mut self, at: u32, event: Event<'_>, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         match event {
             Event::Connected => {
@@ -259,7 +256,7 @@ impl Load {
                 }
             }
             Event::Received(_) if conn.closed => {}
-            Event::Received(bytes) => return self.received(at, bytes.len(), now_ns),
+            Event::Received(bytes) => return self.on_received(at, bytes.len(), now_ns),
             Event::Lost(None) => return Err("closed by the server".to_owned()),
             Event::Lost(Some(error)) => return Err(error.to_string()),
         }
@@ -267,7 +264,7 @@ impl Load {
     }
 
     /// Counts the responses in received bytes. Each one starts the next request.
-    fn received(&mut self, at: u32, bytes: usize, now_ns: u64) -> Result<(), String> {
+    fn on_received(&mut self, at: u32, bytes: usize, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         if bytes > conn.expected_bytes(self.response_bytes) {
             return Err("more bytes than were asked for".to_owned());
@@ -276,14 +273,14 @@ impl Load {
         conn.partial = (conn.partial + bytes) % self.response_bytes;
         self.done += responses as u64;
         self.in_flight -= responses as u64;
-        let counted = (self.window.0..self.window.1).contains(&now_ns);
+        let in_window = (self.window.0..self.window.1).contains(&now_ns);
         for started_ns in conn.started_ns.drain(..responses) {
-            if counted {
+            if in_window {
                 self.latency.record(now_ns, now_ns - started_ns);
             }
         }
         if !self.stopping {
-            (0..responses).for_each(|_| self.begin(at, now_ns));
+            (0..responses).for_each(|_| self.queue_request(at, now_ns));
         }
         Ok(())
     }

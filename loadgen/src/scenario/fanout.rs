@@ -7,21 +7,21 @@
 //! The subscribers are divided among the threads. The first one also has the publisher and the
 //! bystanders.
 
-mod audience;
 mod h2;
+mod subscribers;
 
-use super::crowd::{Crowd, CrowdSettings};
+use super::clients::{ClientGroup, GroupSettings};
 use super::feed;
-use super::{Costs, Driver, Target, report_lost};
+use super::{CostSnapshot, Driver, Target, report_lost};
 use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::report::{Report, human_ns};
 use crate::series::Series;
 use crate::session::{Event, Script};
 use crate::team::{self, Team};
-use audience::{Audience, Broadcast, STALL_TIMEOUT};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use subscribers::{Broadcast, STALL_TIMEOUT, Subscribers};
 
 /// Changes before the measured ones.
 const WARMUP_CHANGES: u64 = 3;
@@ -36,7 +36,6 @@ const PER_SERVICE: usize = 10;
 const TAG_REGISTER: u32 = 1;
 const TAG_SUBSCRIBE: u32 = 2;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub subscribers: usize,
@@ -69,11 +68,11 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         return Err(io::Error::other("--driver h2 does not support --bystanders"));
     }
     let broadcast = Arc::new(Broadcast::new(plan.subscribers));
-    target.in_threads("fanout", workload, |target, report| {
+    target.run_on_threads("fanout", workload, |target, report| {
         let subscribers = target.team.share(plan.subscribers);
         let bystanders = if target.team.is_leader() { plan.bystanders } else { 0 };
         let plan = Plan { subscribers, bystanders, ..plan.clone() };
-        let audience = Audience::new(bystanders as u32, subscribers, broadcast.clone());
+        let audience = Subscribers::new(bystanders as u32, subscribers, broadcast.clone());
         match target.driver {
             Driver::Native => run_native(&plan, audience, target, report),
             Driver::H2 => h2::run(&plan, audience, target, report),
@@ -83,7 +82,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
 fn run_native(
     plan: &Plan,
-    audience: Audience,
+    audience: Subscribers,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<()> {
@@ -98,15 +97,15 @@ fn run_native(
         }
     }
     clients.barrier(drive)?;
-    let quiet = clients.quiet(drive)?;
-    clients.audience.measure(plan, drive.now_ns());
+    let quiet = clients.measure_baseline(drive)?;
+    clients.audience.start_measurement(plan, drive.now_ns());
     clients.barrier(drive)?;
-    let before = Costs::now(server, drive)?;
+    let before = CostSnapshot::now(server, drive)?;
     if team.is_leader() {
-        clients.measured_changes(drive)?;
+        clients.send_measured_changes(drive)?;
     }
     clients.barrier(drive)?;
-    let after = Costs::now(server, drive)?;
+    let after = CostSnapshot::now(server, drive)?;
     after.report_server(&before, Some(("push", clients.audience.pushes_measured)), report);
     after.report_own(&before, report);
     clients.report(quiet, drive, report)?;
@@ -121,8 +120,8 @@ pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Re
     let p99 = |series: &Series| series.total().value_at_quantile(0.99);
     if !quiet.is_empty() && !loaded.is_empty() {
         let ratio = p99(loaded) as f64 / p99(quiet).max(1) as f64;
-        let (was, is) = (human_ns(p99(quiet)), human_ns(p99(loaded)));
-        let text = format!("{ratio:.2} times ({was} to {is})");
+        let (before, during) = (human_ns(p99(quiet)), human_ns(p99(loaded)));
+        let text = format!("{ratio:.2} times ({before} to {during})");
         report.figure("beside_p99_ratio", ratio, "bystanders' p99", text);
     }
 }
@@ -131,8 +130,8 @@ pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Re
 struct AllClients<'a> {
     plan: &'a Plan,
     team: &'a Team,
-    crowd: Option<Crowd>,
-    audience: Audience,
+    bystanders: Option<ClientGroup>,
+    audience: Subscribers,
     /// Latencies of the bystanders' changes during broadcasts.
     loaded: Series,
 }
@@ -141,13 +140,13 @@ impl<'a> AllClients<'a> {
     fn open(
         plan: &'a Plan,
         team: &'a Team,
-        audience: Audience,
+        audience: Subscribers,
         drive: &mut EventLoop,
     ) -> io::Result<Self> {
-        let mut crowd = (plan.bystanders > 0).then(|| {
-            Crowd::new(CrowdSettings {
+        let mut group = (plan.bystanders > 0).then(|| {
+            ClientGroup::new(GroupSettings {
                 clients: plan.bystanders,
-                each: 1,
+                per_client: 1,
                 per_service: PER_SERVICE,
                 metadata_bytes: 0,
                 keepalive: Duration::from_secs(5),
@@ -157,10 +156,11 @@ impl<'a> AllClients<'a> {
                 run: format!("{}-beside", plan.run),
             })
         });
-        if let Some(crowd) = &mut crowd {
-            crowd.grow(plan.bystanders, drive)?;
+        if let Some(group) = &mut group {
+            group.connect_up_to(plan.bystanders, drive)?;
         }
-        let mut clients = Self { plan, team, crowd, audience, loaded: Series::default() };
+        let mut clients =
+            Self { plan, team, bystanders: group, audience, loaded: Series::default() };
         drive.open(
             plan.bystanders + plan.subscribers + usize::from(team.is_leader()),
             &mut clients,
@@ -170,18 +170,17 @@ impl<'a> AllClients<'a> {
     }
 
     fn turn(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
-        let due_ns = self.crowd.as_mut().map_or(u64::MAX, |crowd| crowd.start_due(drive));
+        let due_ns = self.bystanders.as_mut().map_or(u64::MAX, |group| group.start_due(drive));
         let wait = until_ns.min(due_ns).saturating_sub(drive.now_ns());
         drive.turn(Duration::from_nanos(wait), self)
     }
 
     fn barrier(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         let team = self.team;
-        team.barrier(|| self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive))
+        team.barrier(|| self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive))
     }
 
-    /// Sends the measured changes.
-    fn measured_changes(&mut self, drive: &mut EventLoop) -> io::Result<()> {
+    fn send_measured_changes(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for sequence in WARMUP_CHANGES + 1..=WARMUP_CHANGES + self.plan.changes {
             if drive.is_interrupted() || drive.ready() == 0 || self.audience.has_failed() {
                 break;
@@ -226,7 +225,7 @@ impl<'a> AllClients<'a> {
         let publisher = (self.plan.bystanders + self.plan.subscribers) as u32;
         let instance = feed::instance(0, sequence, 0);
         let message = Script::message(&feed::register(&self.plan.run, 0, instance));
-        self.audience.begin(sequence, drive.now_ns());
+        self.audience.begin_change(sequence, drive.now_ns());
         if !drive.call(publisher, &message, TAG_REGISTER, drive.now_ns()) {
             return Err(io::Error::other("the publisher cannot call"));
         }
@@ -247,21 +246,21 @@ impl<'a> AllClients<'a> {
         self.swap_bystander_series();
         let published = self.publish(sequence, drive);
         let mut last_change = (usize::MAX, drive.now_ns());
-        while self.audience.waiting() > 0 && drive.ready() > 0 && !drive.is_interrupted() {
+        while self.audience.remaining() > 0 && drive.ready() > 0 && !drive.is_interrupted() {
             // No event reports that another thread's subscribers have received the change.
-            self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive)?;
-            if self.audience.waiting() != last_change.0 {
-                last_change = (self.audience.waiting(), drive.now_ns());
+            self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)?;
+            if self.audience.remaining() != last_change.0 {
+                last_change = (self.audience.remaining(), drive.now_ns());
             } else if drive.now_ns() - last_change.1 > STALL_TIMEOUT.as_nanos() as u64 {
                 break;
             }
         }
-        while !drive.is_flushed() && self.audience.waiting() == 0 && !drive.is_interrupted() {
+        while !drive.is_flushed() && self.audience.remaining() == 0 && !drive.is_interrupted() {
             self.turn(drive.now_ns(), drive)?;
         }
         // The acknowledgements of other threads are not visible here.
         if self.team.size() == 1 {
-            self.audience.acked(drive.now_ns());
+            self.audience.record_acked(drive.now_ns());
         }
         self.swap_bystander_series();
         match published {
@@ -274,26 +273,26 @@ impl<'a> AllClients<'a> {
 
     /// Switches the series that records the latencies of the bystanders.
     fn swap_bystander_series(&mut self) {
-        if let Some(crowd) = &mut self.crowd {
-            std::mem::swap(&mut crowd.change_each, &mut self.loaded);
+        if let Some(group) = &mut self.bystanders {
+            std::mem::swap(&mut group.change_each, &mut self.loaded);
         }
     }
 
     /// Measures the bystanders alone, without broadcasts.
-    fn quiet(&mut self, drive: &mut EventLoop) -> io::Result<Series> {
-        if let Some(crowd) = &mut self.crowd {
-            crowd.measure(self.plan.quiet, drive);
+    fn measure_baseline(&mut self, drive: &mut EventLoop) -> io::Result<Series> {
+        if let Some(group) = &mut self.bystanders {
+            group.start_measurement(self.plan.quiet, drive);
         }
         let end_ns = drive.now_ns() + self.plan.quiet.as_nanos() as u64;
         while drive.now_ns() < end_ns && !drive.is_interrupted() && drive.ready() > 0 {
             self.turn(end_ns, drive)?;
         }
-        let Some(crowd) = &mut self.crowd else { return Ok(Series::default()) };
+        let Some(group) = &mut self.bystanders else { return Ok(Series::default()) };
         let time = self.plan.every.saturating_mul(self.plan.changes as u32);
         self.loaded.begin(drive.now_ns(), time);
         let mut between = Series::default();
         between.begin(drive.now_ns(), time);
-        Ok(std::mem::replace(&mut crowd.change_each, between))
+        Ok(std::mem::replace(&mut group.change_each, between))
     }
 
     fn report(
@@ -303,12 +302,12 @@ impl<'a> AllClients<'a> {
         report: &mut Report,
     ) -> io::Result<()> {
         self.audience.report(report);
-        if self.crowd.is_some() {
+        if self.bystanders.is_some() {
             report_bystanders(&quiet, &self.loaded, report);
-            if let Some(mut crowd) = self.crowd.take() {
-                self.settle(&mut crowd, drive)?;
-                let behind = crowd.oracle.behind(|client| drive.is_ready(client));
-                crowd.report(behind, drive, report);
+            if let Some(mut group) = self.bystanders.take() {
+                self.wait_for_convergence(&mut group, drive)?;
+                let stale = group.oracle.count_stale(|client| drive.is_ready(client));
+                group.report(stale, drive, report);
             }
         } else {
             report_lost(drive, report);
@@ -317,15 +316,22 @@ impl<'a> AllClients<'a> {
     }
 
     /// Waits until all bystanders have the correct lists.
-    fn settle(&mut self, crowd: &mut Crowd, drive: &mut EventLoop) -> io::Result<()> {
-        crowd.stop_changes();
+    fn wait_for_convergence(
+        &mut self,
+        group: &mut ClientGroup,
+        drive: &mut EventLoop,
+    ) -> io::Result<()> {
+        group.stop_changes();
         let end_ns = drive.now_ns() + STALL_TIMEOUT.as_nanos() as u64;
-        while crowd.oracle.behind(|client| drive.is_ready(client)) > 0
+        while group.oracle.count_stale(|client| drive.is_ready(client)) > 0
             && drive.now_ns() < end_ns
             && !drive.is_interrupted()
         {
-            let mut router =
-                EventRouter { base: self.audience.base, crowd, audience: &mut self.audience };
+            let mut router = EventRouter {
+                base: self.audience.first_client,
+                bystanders: group,
+                audience: &mut self.audience,
+            };
             drive.turn(Duration::from_millis(100), &mut router)?;
         }
         Ok(())
@@ -335,31 +341,33 @@ impl<'a> AllClients<'a> {
 /// Passes each event to the bystanders or to the subscribers.
 struct EventRouter<'a> {
     base: u32,
-    crowd: &'a mut Crowd,
-    audience: &'a mut Audience,
+    bystanders: &'a mut ClientGroup,
+    audience: &'a mut Subscribers,
 }
 
 impl Scenario for EventRouter<'_> {
-    fn event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
+    fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
         if cx.client < self.base {
-            self.crowd.event(cx, event);
+            self.bystanders.on_event(cx, event);
         } else {
-            self.audience.event(cx, event);
+            self.audience.on_event(cx, event);
         }
     }
 }
 
 impl Scenario for AllClients<'_> {
-    fn event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
-        match &mut self.crowd {
-            Some(crowd) if cx.client < self.audience.base => crowd.event(cx, event),
-            _ => self.audience.event(cx, event),
+    fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
+        match &mut self.bystanders {
+            Some(group) if cx.client < self.audience.first_client => group.on_event(cx, event),
+            _ => self.audience.on_event(cx, event),
         }
     }
 
-    fn lost(&mut self, client: u32, now_ns: u64) {
-        if let Some(crowd) = self.crowd.as_mut().filter(|_| client < self.audience.base) {
-            crowd.lost(client, now_ns);
+    fn on_lost(&mut self, client: u32, now_ns: u64) {
+        if let Some(group) =
+            self.bystanders.as_mut().filter(|_| client < self.audience.first_client)
+        {
+            group.on_lost(client, now_ns);
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::scenario::config::wire;
 use crate::session::Script;
 use nacre_proto::client::request::{InstanceRequest, SubscribeServiceRequest};
-use nacre_proto::client::{Instance, Map, Named};
+use nacre_proto::client::{Instance, Map, NamedMessage};
 
 /// Number of digits of a service's number in its name.
 const SERVICE_DIGITS: usize = 7;
@@ -18,7 +18,6 @@ pub const SEQUENCE_KEY: &str = "seq";
 /// The metadata key of the padding.
 const PADDING_KEY: &str = "zone";
 
-/// The name of a service of a run.
 pub fn service_name(run: &str, service: usize) -> String {
     format!("{run}-{service:0SERVICE_DIGITS$}")
 }
@@ -56,7 +55,6 @@ pub fn subscribe(run: &str, service: usize, subscribe: bool) -> SubscribeService
     }
 }
 
-/// The registration request of one service.
 pub fn register(run: &str, service: usize, instance: Instance) -> InstanceRequest {
     InstanceRequest {
         namespace: Some("public".into()),
@@ -69,25 +67,25 @@ pub fn register(run: &str, service: usize, instance: Instance) -> InstanceReques
 }
 
 /// The source of requests: repeated messages, or registrations with new metadata.
-pub enum Feed {
+pub enum RequestSource {
     /// The same messages in rotation, independent of the client.
     Cycle(Vec<Vec<u8>>),
     /// Each client registers its own services, round-robin.
-    Register(WriteFeed),
+    Register(WriteRequests),
 }
 
 /// Registrations or publishes: client `c` of `clients` owns the services `c`, `c + clients`, ...
-pub struct WriteFeed {
+pub struct WriteRequests {
     message: Vec<u8>,
     service_at: usize,
     sequence_at: usize,
     services: usize,
     clients: usize,
-    turns: Vec<usize>,
+    calls_per_client: Vec<usize>,
     sequence: u64,
 }
 
-impl WriteFeed {
+impl WriteRequests {
     /// Registrations of `services` services, distributed over `clients` clients.
     pub fn new(run: &str, services: usize, clients: usize) -> Self {
         let message = Script::message(&register(run, 0, instance(0, 0, 0)));
@@ -116,7 +114,15 @@ impl WriteFeed {
         let service_at = find(name) + name.len() - SERVICE_DIGITS;
         let sequence_at = find(&sequence_text(0));
         let turns = vec![0; clients];
-        Self { service_at, sequence_at, services, clients, turns, sequence: 0, message }
+        Self {
+            service_at,
+            sequence_at,
+            services,
+            clients,
+            calls_per_client: turns,
+            sequence: 0,
+            message,
+        }
     }
 
     /// The number of services of one client.
@@ -127,9 +133,9 @@ impl WriteFeed {
     fn next(&mut self, client: u32) -> &[u8] {
         let client = client as usize % self.clients;
         let own = self.owned_count(client);
-        let turn = &mut self.turns[client];
-        let service = (client + (*turn % own) * self.clients) % self.services;
-        *turn += 1;
+        let calls = &mut self.calls_per_client[client];
+        let service = (client + (*calls % own) * self.clients) % self.services;
+        *calls += 1;
         self.sequence += 1;
         put_digits(&mut self.message[self.service_at..][..SERVICE_DIGITS], service as u64);
         put_digits(&mut self.message[self.sequence_at..][..SEQUENCE_DIGITS], self.sequence);
@@ -137,7 +143,7 @@ impl WriteFeed {
     }
 }
 
-impl Feed {
+impl RequestSource {
     /// The next message of this client; `number` counts the calls of the run.
     pub fn next(&mut self, client: u32, number: u64) -> &[u8] {
         match self {
@@ -148,16 +154,16 @@ impl Feed {
 
     /// Whether each message was used at least once. Connections respond at different speeds, so the
     /// total number of calls does not imply it for each client's services.
-    pub fn is_covered(&self, started: u64) -> bool {
+    pub fn all_sent(&self, started: u64) -> bool {
         match self {
             Self::Cycle(messages) => started >= messages.len() as u64,
             Self::Register(register) => (0..register.clients)
-                .all(|client| register.turns[client] >= register.owned_count(client)),
+                .all(|client| register.calls_per_client[client] >= register.owned_count(client)),
         }
     }
 
     /// A rotation of typed requests.
-    pub fn cycle<M: Named>(requests: impl IntoIterator<Item = M>) -> Self {
+    pub fn cycle<M: NamedMessage>(requests: impl IntoIterator<Item = M>) -> Self {
         Self::Cycle(requests.into_iter().map(|request| Script::message(&request)).collect())
     }
 }
@@ -196,7 +202,7 @@ mod tests {
 
     #[test]
     fn each_client_cycles_through_its_own_services() {
-        let mut feed = Feed::Register(WriteFeed::new("load", 5, 2));
+        let mut feed = RequestSource::Register(WriteRequests::new("load", 5, 2));
         let mut names = |client| -> Vec<String> {
             (0..4).map(|number| read(feed.next(client, number)).0).collect()
         };

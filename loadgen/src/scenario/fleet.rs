@@ -3,13 +3,12 @@
 //! correct list.
 
 use super::Target;
-use super::crowd::CrowdSettings;
-use super::crowd::phases::{self, Phases};
+use super::clients::GroupSettings;
+use super::clients::phases::{self, Phases};
 use crate::report::Report;
 use std::io;
 use std::time::Duration;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
@@ -28,10 +27,10 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub(super) fn crowd_settings(&self) -> CrowdSettings {
-        CrowdSettings {
+    pub(super) fn group_settings(&self) -> GroupSettings {
+        GroupSettings {
             clients: self.clients,
-            each: 1,
+            per_client: 1,
             per_service: self.per_service,
             metadata_bytes: 0,
             keepalive: self.keepalive,
@@ -60,8 +59,8 @@ impl Plan {
 
 /// Connects and holds the clients, changes metadata, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    target.in_threads("fleet", plan.workload(), |target, report| {
-        phases::connect(plan.crowd_settings(), &plan.phases(), target, report)?.hold(
+    target.run_on_threads("fleet", plan.workload(), |target, report| {
+        phases::connect(plan.group_settings(), &plan.phases(), target, report)?.hold(
             &plan.phases(),
             target,
             report,

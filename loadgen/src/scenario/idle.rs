@@ -1,6 +1,6 @@
 //! `idle`: clients connect, set up and stay idle. Measures what each costs the server.
 
-use super::{Costs, Target, report_lost};
+use super::{CostSnapshot, Target, report_lost};
 use crate::drive::{EventContext, Scenario};
 use crate::push;
 use crate::report::Report;
@@ -8,7 +8,6 @@ use crate::session::Event;
 use std::io;
 use std::time::Duration;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
@@ -28,7 +27,7 @@ struct Idle {
 }
 
 impl Scenario for Idle {
-    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
+    fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         if let Event::Push(push) = event {
             self.pushes += 1;
             self.acks_missed += u64::from(!push::acknowledge(&mut cx, &push));
@@ -40,7 +39,7 @@ impl Scenario for Idle {
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.check_divisible(plan.clients, "clients")?;
     let workload = format!("{} clients held {} s", plan.clients, plan.hold.as_secs_f64());
-    target.in_threads("idle", workload, |target, report| {
+    target.run_on_threads("idle", workload, |target, report| {
         let clients = target.team.share(plan.clients);
         let warmup_clients = target.team.share(plan.warmup_clients);
         run_thread(&Plan { clients, warmup_clients, ..*plan }, target, report)
@@ -55,33 +54,33 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     drive.open(warm, &mut idle)?;
     drive.barrier(&mut idle)?;
     drive.run_for(plan.settle, &mut idle)?;
-    let first = Costs::now(server, &drive)?;
+    let first = CostSnapshot::now(server, &drive)?;
     drive.open(plan.clients, &mut idle)?;
     drive.barrier(&mut idle)?;
-    let connected = Costs::now(server, &drive)?;
+    let connected = CostSnapshot::now(server, &drive)?;
     drive.run_for(plan.settle, &mut idle)?;
     let pushes = idle.pushes;
-    let before = Costs::now(server, &drive)?;
+    let before = CostSnapshot::now(server, &drive)?;
     drive.run_for(plan.hold, &mut idle)?;
-    let after = Costs::now(server, &drive)?;
-    let answered = idle.pushes - pushes;
+    let after = CostSnapshot::now(server, &drive)?;
+    let detections = idle.pushes - pushes;
 
     let grown = plan.clients - warm;
     report.count("clients_held", drive.ready() as u64, "clients held");
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
         report.figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
-        connected.report_each(&first, "connect", grown as u64, report);
+        connected.report_cpu_per_item(&first, "connect", grown as u64, report);
         connected.note_bottleneck(&first, "the connect rate", report);
     }
-    report.count("detections", answered, "detections answered");
+    report.count("detections", detections, "detections answered");
     before.report_memory(&first, grown, report);
-    let each = (answered > 0).then_some(("detection", answered));
+    let each = (detections > 0).then_some(("detection", detections));
     after.report_server(&before, each, report);
     after.report_own(&before, report);
     report_lost(&drive, report);
     if idle.acks_missed > 0 {
-        report.fault(format!("{} pushes found no window to be acked", idle.acks_missed));
+        report.fail(format!("{} pushes found no window to be acked", idle.acks_missed));
     }
     if drive.is_interrupted() {
         report.note("interrupted: figures are of the part that was run".to_owned());
@@ -89,6 +88,6 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     drive.barrier(&mut idle)?;
     drive.close_all();
     drive.run_for(plan.settle, &mut idle)?;
-    Costs::now(server, &drive)?.report_after_close(report);
+    CostSnapshot::now(server, &drive)?.report_after_close(report);
     Ok(())
 }

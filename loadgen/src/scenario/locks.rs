@@ -2,7 +2,7 @@
 
 mod api;
 
-use super::{Costs, Driver, Target};
+use super::{CostSnapshot, Driver, Target};
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
@@ -22,9 +22,8 @@ const CONNECTIONS_MAX: usize = 16;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often the main task checks for the end of a phase.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The workload.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub is_etcd: bool,
@@ -56,9 +55,12 @@ struct LastRelease {
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let locks = if plan.is_contended { "one lock" } else { "separate locks" };
     let target = Target { driver: Driver::H2, ..target.clone() };
-    target.in_team(1, "locks", format!("{} clients, {locks}", plan.clients), |target, report| {
-        h2_driver::block_on(target, measure(plan, target, report))
-    })
+    target.run_on_n_threads(
+        1,
+        "locks",
+        format!("{} clients, {locks}", plan.clients),
+        |target, report| h2_driver::block_on(target, measure(plan, target, report)),
+    )
 }
 
 async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
@@ -76,24 +78,24 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
     }
     let spawn = |(client, session)| {
         let last_release = if plan.is_contended { shared.clone() } else { Rc::default() };
-        spawn_local(cycle(client, session, last_release, totals.clone(), target.team.clone()))
+        spawn_local(run_client(client, session, last_release, totals.clone(), target.team.clone()))
     };
     let tasks: Vec<_> = sessions.into_iter().enumerate().map(spawn).collect();
 
     wait(&target.team, plan.warmup).await;
-    let before = Costs::at(target.server.as_ref(), target.team.now_ns())?;
+    let before = CostSnapshot::at(target.server.as_ref(), target.team.now_ns())?;
     totals.borrow_mut().latency.begin(before.at_ns, plan.duration);
     totals.borrow_mut().handover.begin(before.at_ns, plan.duration);
     totals.borrow_mut().pairs = 0;
     wait(&target.team, plan.duration).await;
-    let after = Costs::at(target.server.as_ref(), target.team.now_ns())?;
+    let after = CostSnapshot::at(target.server.as_ref(), target.team.now_ns())?;
     let measured = totals.replace(Totals { is_finished: true, ..Totals::default() });
     after.report_requests(&before, measured.pairs, &measured.latency, report);
     report.series("handover", "handover", &measured.handover);
 
     for task in tasks {
         if let Err(error) = h2_driver::timeout(DRAIN_TIMEOUT, "the last call", task).await {
-            report.fault(format!("a client failed: {error}"));
+            report.fail(format!("a client failed: {error}"));
             break;
         }
     }
@@ -106,11 +108,11 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
 async fn wait(team: &Team, time: Duration) {
     let end_ns = team.now_ns() + time.as_nanos() as u64;
     while team.now_ns() < end_ns && !interrupt::is_interrupted() {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn cycle(
+async fn run_client(
     client: usize,
     session: Session,
     last_release: Rc<Cell<Option<LastRelease>>>,

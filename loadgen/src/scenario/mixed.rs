@@ -2,13 +2,12 @@
 //! on a schedule.
 
 use super::Target;
-use super::crowd::mix::Mix;
-use super::crowd::phases;
+use super::clients::mix::MixedCalls;
+use super::clients::phases;
 use super::fleet;
 use crate::report::Report;
 use std::io;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub fleet: fleet::Plan,
@@ -20,11 +19,14 @@ pub struct Plan {
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{}, {} mixed calls/s", plan.fleet.workload(), plan.rate);
     let phases = plan.fleet.phases();
-    target.in_threads("mixed", workload, |target, report| {
-        let mut connected = phases::connect(plan.fleet.crowd_settings(), &phases, target, report)?;
-        let mut mix = Mix::new(target.team.share(plan.rate), &target.team.name(&plan.fleet.run));
-        mix.measure(phases.hold, connected.drive.now_ns());
-        connected.crowd.mix = Some(mix);
+    target.run_on_threads("mixed", workload, |target, report| {
+        let mut connected = phases::connect(plan.fleet.group_settings(), &phases, target, report)?;
+        let mut mix = MixedCalls::new(
+            target.team.share(plan.rate),
+            &target.team.name_prefix(&plan.fleet.run),
+        );
+        mix.start_measurement(phases.hold, connected.drive.now_ns());
+        connected.group.mix = Some(mix);
         connected.hold(&phases, target, report)
     })
 }

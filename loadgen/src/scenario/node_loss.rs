@@ -3,10 +3,10 @@
 //! Every client stays alive and none changes its instance, so every list that a subscriber receives
 //! must be complete. The node is stopped from outside; the generator stops nothing.
 
-use super::crowd::Crowd;
-use super::crowd::phases::{self, ConnectedCrowd};
-use super::crowd::redo::Redo;
-use super::{Costs, Target, fleet, report_counts};
+use super::clients::ClientGroup;
+use super::clients::phases::{self, ConnectedGroup};
+use super::clients::redo::Redo;
+use super::{CostSnapshot, Target, fleet, report_counts};
 use crate::progress::Progress;
 use crate::report::Report;
 use std::path::PathBuf;
@@ -16,7 +16,6 @@ use std::{fs, io};
 /// The longest wait of a turn.
 const TURN_NS: u64 = 100_000_000;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Its `hold` is the time for which the lists are still checked after the last client has
@@ -37,14 +36,14 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     }
     let workload = format!("{}, redo every {} s", plan.fleet.workload(), plan.redo.as_secs_f64());
     let fleet = fleet::Plan { change_every: Duration::ZERO, ..plan.fleet.clone() };
-    target.in_threads("node-loss", workload, |target, report| {
+    target.run_on_threads("node-loss", workload, |target, report| {
         let mut connected =
-            phases::connect(fleet.crowd_settings(), &fleet.phases(), target, report)?;
+            phases::connect(fleet.group_settings(), &fleet.phases(), target, report)?;
         prepare(&mut connected, plan, target, report)?;
         await_failover(&mut connected, plan, report)?;
         // One thread's clients must not disconnect, and so load the cluster, while another thread
         // is measuring.
-        connected.crowd.barrier(&target.team, &mut connected.drive)?;
+        connected.group.barrier(&target.team, &mut connected.drive)?;
         report_failover(&mut connected, report);
         connected.finish(report)
     })
@@ -52,25 +51,25 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
 /// Waits until all lists are complete, and requires from then on that they stay so.
 fn prepare(
-    ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd,
+    ConnectedGroup { group, drive }: &mut ConnectedGroup,
     plan: &Plan,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<()> {
-    let wrong = crowd.settle(drive)?;
+    let wrong = group.wait_for_convergence(drive)?;
     if wrong > 0 {
         return Err(io::Error::other(format!("{wrong} lists are wrong before the node loss")));
     }
-    crowd.barrier(&target.team, drive)?;
+    group.barrier(&target.team, drive)?;
     let (lost, reasons) = drive.take_losses();
     if lost > 0 {
-        report.fault(format!("{lost} connections lost during the setup: {reasons:?}"));
+        report.fail(format!("{lost} connections lost during the setup: {reasons:?}"));
     }
-    crowd.measure(plan.wait.min(Duration::from_secs(120)), drive);
-    crowd.oracle.set_steady(false);
-    crowd.oracle.expect_complete_lists();
-    crowd.redo.iter_mut().for_each(|redo| redo.restart(plan.redo));
-    crowd.barrier(&target.team, drive)?;
+    group.start_measurement(plan.wait.min(Duration::from_secs(120)), drive);
+    group.oracle.set_steady(false);
+    group.oracle.expect_complete_lists();
+    group.redo.iter_mut().for_each(|redo| redo.restart(plan.redo));
+    group.barrier(&target.team, drive)?;
     if target.team.is_leader() && !drive.is_interrupted() {
         eprintln!("all clients are complete: stop a node now");
         plan.ready_file.iter().try_for_each(|path| fs::write(path, ""))?;
@@ -80,54 +79,55 @@ fn prepare(
 
 /// Runs until all disconnected clients have recovered and the hold time has passed.
 fn await_failover(
-    ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd,
+    ConnectedGroup { group, drive }: &mut ConnectedGroup,
     plan: &Plan,
     report: &mut Report,
 ) -> io::Result<()> {
-    let failover = |crowd: &Crowd| crowd.redo.as_ref().map(|it| it.failover).unwrap_or_default();
+    let failover =
+        |group: &ClientGroup| group.redo.as_ref().map(|it| it.failover).unwrap_or_default();
     let end_ns = drive.now_ns() + plan.wait.as_nanos() as u64;
-    while failover(crowd).lost == 0 {
+    while failover(group).lost == 0 {
         if drive.now_ns() > end_ns || drive.is_interrupted() {
-            report.fault("no node was lost".to_owned());
+            report.fail("no node was lost".to_owned());
             return Ok(());
         }
-        crowd.turn(drive.now_ns() + TURN_NS, drive)?;
+        group.turn(drive.now_ns() + TURN_NS, drive)?;
     }
     // The generator's load counts only until the clients have recovered.
-    let (before, mut after) = (Costs::now(None, drive)?, None);
-    let mut progress = Progress::new("clients", 0, crowd.clients() as u64, before.at_ns);
+    let (before, mut after) = (CostSnapshot::now(None, drive)?, None);
+    let mut progress = Progress::new("clients", 0, group.clients() as u64, before.at_ns);
     loop {
-        let (failover, now_ns) = (failover(crowd), drive.now_ns());
-        let absent = failover.lost - failover.returned;
+        let (failover, now_ns) = (failover(group), drive.now_ns());
+        let absent = failover.lost - failover.recovered;
         if absent > 0 {
-            progress.update(crowd.complete as u64, now_ns);
-        } else if after.as_ref().is_none_or(|it: &Costs| it.at_ns < failover.last_ns) {
-            after = Some(Costs::now(None, drive)?);
+            progress.update(group.complete as u64, now_ns);
+        } else if after.as_ref().is_none_or(|it: &CostSnapshot| it.at_ns < failover.last_ns) {
+            after = Some(CostSnapshot::now(None, drive)?);
         }
         let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.timeout };
         let quiet_ns = now_ns - failover.last_ns.max(before.at_ns);
         if quiet_ns > time.as_nanos() as u64 || drive.is_interrupted() {
             report_counts(&[(absent, "clients have not returned")], report);
-            after.unwrap_or(Costs::now(None, drive)?).report_own(&before, report);
+            after.unwrap_or(CostSnapshot::now(None, drive)?).report_own(&before, report);
             return Ok(());
         }
-        crowd.turn(now_ns + TURN_NS, drive)?;
+        group.turn(now_ns + TURN_NS, drive)?;
     }
 }
 
-fn report_failover(ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd, report: &mut Report) {
+fn report_failover(ConnectedGroup { group, drive }: &mut ConnectedGroup, report: &mut Report) {
     let (_, reasons) = drive.take_losses();
-    let Some(redo) = &crowd.redo else { return };
+    let Some(redo) = &group.redo else { return };
     let outage = redo.failover;
     report.count("clients_lost", outage.lost, "clients disconnected");
-    report.count("clients_returned", outage.returned, "clients returned");
-    if let Some(first_ns) = outage.first_ns.filter(|_| outage.returned == outage.lost) {
+    report.count("clients_returned", outage.recovered, "clients returned");
+    if let Some(first_ns) = outage.first_ns.filter(|_| outage.recovered == outage.lost) {
         let seconds = (outage.last_ns - first_ns) as f64 / 1e9;
         report.figure("whole_again_s", seconds, "until all returned", format!("{seconds:.2} s"));
     }
     report.count("asked_to_leave", redo.redirected, "clients redirected");
     report.series("outage", "outage of each client", &redo.outage);
-    let (errors, missing) = (crowd.oracle.errors(), crowd.oracle.missing_instances());
+    let (errors, missing) = (group.oracle.errors(), group.oracle.missing_instances());
     report.count("missing_instances", missing, "live instances ever missing");
     report.count("incomplete_lists", errors.incomplete, "lists without a live instance");
     let counts = [
@@ -136,6 +136,6 @@ fn report_failover(ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd, report:
     ];
     report_counts(&counts, report);
     if !reasons.is_empty() {
-        report.note(Redo::note(&reasons));
+        report.note(Redo::describe_losses(&reasons));
     }
 }

@@ -14,7 +14,7 @@ mod group;
 mod providers;
 mod subscribers;
 
-use super::crowd::{Crowd, CrowdSettings};
+use super::clients::{ClientGroup, GroupSettings};
 use super::{Target, fanout};
 use crate::engine::priority;
 use crate::report::Report;
@@ -35,7 +35,6 @@ const PER_SERVICE: usize = 10;
 /// Old and new instances together must have distinct addresses in 10/8.
 pub const INSTANCES_MAX: usize = 1 << 23;
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub instances: usize,
@@ -78,13 +77,13 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.check_divisible(plan.subscribers, "subscribers")?;
     let threads = target.threads;
     let deployment = Deployment::default();
-    target.in_team(SUBSCRIBERS + threads, "rolling", workload, |target, report| {
+    target.run_on_n_threads(SUBSCRIBERS + threads, "rolling", workload, |target, report| {
         let index = target.team.index();
         if plan.idle_priority && index != BYSTANDERS {
             priority::make_idle()?;
         }
         match index {
-            BYSTANDERS => bystanders(plan, target, report),
+            BYSTANDERS => run_bystanders(plan, target, report),
             PROVIDERS => providers::run(plan, &deployment, target, report),
             _ => {
                 let clients = team::share(plan.subscribers, index - SUBSCRIBERS, threads);
@@ -94,11 +93,11 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     })
 }
 
-fn bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let (team, drive) = (&target.team, &mut target.event_loop("naming", plan.bystanders)?);
-    let mut crowd = Crowd::new(CrowdSettings {
+    let mut group = ClientGroup::new(GroupSettings {
         clients: plan.bystanders,
-        each: 1,
+        per_client: 1,
         per_service: PER_SERVICE,
         metadata_bytes: 0,
         keepalive: plan.keepalive,
@@ -107,20 +106,20 @@ fn bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         timeout: plan.timeout,
         run: format!("{}-beside", plan.run),
     });
-    crowd.grow(plan.bystanders, drive)?;
-    crowd.barrier(team, drive)?;
-    crowd.barrier(team, drive)?;
-    crowd.measure(plan.quiet, drive);
-    crowd.hold(plan.quiet, drive)?;
-    crowd.settle(drive)?;
-    let quiet = std::mem::take(&mut crowd.change_each);
-    crowd.barrier(team, drive)?;
-    crowd.measure(Duration::ZERO, drive);
-    crowd.barrier(team, drive)?;
-    crowd.barrier(team, drive)?;
-    let behind = crowd.settle(drive)?;
-    fanout::report_bystanders(&quiet, &std::mem::take(&mut crowd.change_each), report);
+    group.connect_up_to(plan.bystanders, drive)?;
+    group.barrier(team, drive)?;
+    group.barrier(team, drive)?;
+    group.start_measurement(plan.quiet, drive);
+    group.hold(plan.quiet, drive)?;
+    group.wait_for_convergence(drive)?;
+    let quiet = std::mem::take(&mut group.change_each);
+    group.barrier(team, drive)?;
+    group.start_measurement(Duration::ZERO, drive);
+    group.barrier(team, drive)?;
+    group.barrier(team, drive)?;
+    let stale = group.wait_for_convergence(drive)?;
+    fanout::report_bystanders(&quiet, &std::mem::take(&mut group.change_each), report);
     report.count("disconnects", drive.lost().0, "disconnects");
-    crowd.report(behind, drive, report);
-    crowd.barrier(team, drive)
+    group.report(stale, drive, report);
+    group.barrier(team, drive)
 }

@@ -36,7 +36,6 @@ impl Schedule {
         })
     }
 
-    /// Restarts with the same rate from now on.
     pub(super) fn restart(&mut self, now_ns: u64) {
         (self.from_ns, self.started) = (now_ns, 0);
     }

@@ -9,8 +9,8 @@ mod h2;
 mod load;
 
 use super::config::wire;
-use super::feed::{self, Feed, WriteFeed};
-use super::{Costs, Driver, Target};
+use super::feed::{self, RequestSource, WriteRequests};
+use super::{CostSnapshot, Driver, Target};
 use crate::check::ResponseChecker;
 use crate::drive::{EventLoop, Traffic};
 use crate::report::Report;
@@ -28,7 +28,6 @@ use std::time::Duration;
 /// Instances of a queried service.
 const QUERY_INSTANCES: usize = 10;
 
-/// Bytes of a config's content.
 const CONTENT_BYTES: usize = 1_024;
 
 /// Names on a page of the list.
@@ -54,7 +53,6 @@ pub enum Request {
     EtcdRange,
 }
 
-/// The settings of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub request: Request,
@@ -81,14 +79,14 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         Some(rate) => target.check_divisible(rate as usize, "calls per second")?,
         None => target.check_divisible(plan.in_flight, "calls in flight")?,
     }
-    target.in_threads(request_name(plan.request), workload(plan), |target, report| {
+    target.run_on_threads(request_name(plan.request), workload(plan), |target, report| {
         let team = &target.team;
         let plan = Plan {
             connections: team.share(plan.connections),
             in_flight: team.share(plan.in_flight),
             rate: plan.rate.map(|rate| team.share(rate as usize) as u64),
             services: team.share(plan.services).max(1),
-            run: team.name(&plan.run),
+            run: team.name_prefix(&plan.run),
             ..*plan
         };
         match target.driver {
@@ -111,22 +109,22 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     pacer.run_until(begin_ns, &mut drive, &mut load)?;
     end_warmup(&mut load.checker, report);
     let server = target.server.as_ref();
-    let before = Costs::now(server, &drive)?;
+    let before = CostSnapshot::now(server, &drive)?;
     let first = drive.traffic();
-    load.done = 0;
+    load.succeeded = 0;
     pacer.run_until(load.window.1, &mut drive, &mut load)?;
-    let (done, last) = (load.done, drive.traffic());
-    let after = Costs::now(server, &drive)?;
-    let late = pacer.late();
+    let (done, last) = (load.succeeded, drive.traffic());
+    let after = CostSnapshot::now(server, &drive)?;
+    let late = pacer.backlog_len();
     load.drain(&mut drive)?;
     after.report_requests(&before, done, &load.latency, report);
     report_wire(first, last, done, report);
-    load.report_faults(&drive, late, report);
+    load.report_failures(&drive, late, report);
     Ok(())
 }
 
 /// Nacos serves a new config only some time after it has acknowledged the publish. If the errors of
-/// the warm-up begin with that, they are a note instead of a fault.
+/// the warm-up begin with that, they are a note instead of a failure.
 fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
     if checker.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
         let count = checker.take_wrong();
@@ -137,9 +135,9 @@ fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
 /// Reports the bytes of a call and its response on the wire: the sizes for a comparison with
 /// `echo`.
 fn report_wire(first: Traffic, last: Traffic, done: u64, report: &mut Report) {
-    let each = |last: u64, first: u64| (last - first) as f64 / done.max(1) as f64;
-    let sent = each(last.sent_bytes, first.sent_bytes);
-    let received = each(last.received_bytes, first.received_bytes);
+    let per_call = |last: u64, first: u64| (last - first) as f64 / done.max(1) as f64;
+    let sent = per_call(last.sent_bytes, first.sent_bytes);
+    let received = per_call(last.received_bytes, first.received_bytes);
     let text = format!("{sent:.1} B sent, {received:.1} B received");
     report.figure("request_wire_bytes", sent, "wire/request", text);
     report.hidden_figure("answer_wire_bytes", received);
@@ -173,7 +171,7 @@ fn workload(plan: &Plan) -> String {
 
 /// Connects all clients and registers the data that the requests need.
 fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
-    let empty = Feed::Cycle(Vec::new());
+    let empty = RequestSource::Cycle(Vec::new());
     let mut setup = Load::new(empty, ResponseChecker::success("InstanceResponse"), true);
     drive.open(plan.connections, &mut setup)?;
     if drive.ready() == 0 {
@@ -188,10 +186,10 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     }
     setup.window = (0, u64::MAX);
     setup.fill(drive, plan.connections, plan.in_flight.max(plan.connections));
-    while !setup.is_covered() || setup.finished() < setup.limit {
+    while !setup.all_sent() || setup.finished() < setup.limit {
         drive.turn(Duration::from_millis(100), &mut setup)?;
         setup.refill(drive);
-        setup.fail_early(drive)?;
+        setup.check_preparation(drive)?;
         if drive.is_interrupted() {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted while preparing"));
         }
@@ -206,11 +204,11 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
 }
 
 /// The requests that create the data for the measured ones, and the check of their responses.
-fn preparation(plan: &Plan) -> Option<(Feed, ResponseChecker)> {
+fn preparation(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
     match plan.request {
         Request::HealthCheck | Request::ServerCheck => None,
         Request::ServiceQuery => {
-            let feed = Feed::cycle((0..plan.services).map(|at| batch(&plan.run, at)));
+            let feed = RequestSource::cycle((0..plan.services).map(|at| batch(&plan.run, at)));
             Some((feed, ResponseChecker::success("BatchInstanceResponse")))
         }
         Request::Register | Request::ServiceList | Request::Subscribe => {
@@ -223,13 +221,13 @@ fn preparation(plan: &Plan) -> Option<(Feed, ResponseChecker)> {
     }
 }
 
-fn register_feed(plan: &Plan) -> Feed {
-    Feed::Register(WriteFeed::new(&plan.run, plan.services, plan.connections))
+fn register_feed(plan: &Plan) -> RequestSource {
+    RequestSource::Register(WriteRequests::new(&plan.run, plan.services, plan.connections))
 }
 
-fn publish_feed(plan: &Plan) -> Feed {
+fn publish_feed(plan: &Plan) -> RequestSource {
     let (configs, clients) = (plan.services, plan.connections);
-    Feed::Register(WriteFeed::publishes(&plan.run, configs, clients, CONTENT_BYTES))
+    RequestSource::Register(WriteRequests::publishes(&plan.run, configs, clients, CONTENT_BYTES))
 }
 
 fn batch(run: &str, service: usize) -> BatchInstanceRequest {
@@ -244,16 +242,16 @@ fn batch(run: &str, service: usize) -> BatchInstanceRequest {
 }
 
 /// The requests of the measured part, and the check of their responses.
-fn measured_feed(plan: &Plan) -> (Feed, ResponseChecker) {
+fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));
     match plan.request {
         Request::HealthCheck => (
-            Feed::cycle([HealthCheckRequest::default()]),
+            RequestSource::cycle([HealthCheckRequest::default()]),
             ResponseChecker::success("HealthCheckResponse"),
         ),
         Request::ServerCheck => (
-            Feed::cycle([ServerCheckRequest::default()]),
+            RequestSource::cycle([ServerCheckRequest::default()]),
             ResponseChecker::success("ServerCheckResponse"),
         ),
         Request::Register => (register_feed(plan), ResponseChecker::success("InstanceResponse")),
@@ -264,7 +262,7 @@ fn measured_feed(plan: &Plan) -> (Feed, ResponseChecker) {
         Request::EtcdRange => etcd::ranges(plan),
         Request::ConfigQuery => {
             let query = |at| wire::query(&plan.run, at, false);
-            let feed = Feed::Cycle((0..plan.services).map(query).collect());
+            let feed = RequestSource::Cycle((0..plan.services).map(query).collect());
             (feed, ResponseChecker::new("ConfigQueryResponse", Box::new(has_content)))
         }
         Request::ServiceQuery => {
@@ -276,7 +274,7 @@ fn measured_feed(plan: &Plan) -> (Feed, ResponseChecker) {
                 ..ServiceQueryRequest::default()
             });
             (
-                Feed::cycle(requests),
+                RequestSource::cycle(requests),
                 ResponseChecker::new("QueryServiceResponse", Box::new(has_instances)),
             )
         }
@@ -291,9 +289,12 @@ fn measured_feed(plan: &Plan) -> (Feed, ResponseChecker) {
                 page_size: PAGE_SIZE as i64,
                 ..ServiceListRequest::default()
             });
-            let least = plan.services;
-            let test = move |body: &[u8]| has_page(body, least);
-            (Feed::cycle(requests), ResponseChecker::new("ServiceListResponse", Box::new(test)))
+            let min_count = plan.services;
+            let test = move |body: &[u8]| has_page(body, min_count);
+            (
+                RequestSource::cycle(requests),
+                ResponseChecker::new("ServiceListResponse", Box::new(test)),
+            )
         }
         Request::Subscribe => {
             let requests = (0..plan.services * 2).map(|at| SubscribeServiceRequest {
@@ -305,7 +306,7 @@ fn measured_feed(plan: &Plan) -> (Feed, ResponseChecker) {
                 ..SubscribeServiceRequest::default()
             });
             (
-                Feed::cycle(requests),
+                RequestSource::cycle(requests),
                 ResponseChecker::new("SubscribeServiceResponse", Box::new(has_info)),
             )
         }

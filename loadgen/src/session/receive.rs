@@ -2,7 +2,7 @@
 //! in return.
 
 use super::{
-    Block, Call, Event, Phase, Script, Session, SessionError, TAG_INTERNAL, TAG_PROBE,
+    Call, Event, PartialHeaderBlock, Phase, Script, Session, SessionError, TAG_INTERNAL, TAG_PROBE,
     TAG_SERVER_CHECK, WINDOW_BYTES,
 };
 use nacre_client::envelope;
@@ -19,7 +19,6 @@ const MESSAGE_BYTES_MAX: usize = 10 << 20;
 /// The window of a response's stream is returned in steps of this size.
 const WINDOW_STEP_BYTES: usize = 256 << 10;
 
-/// The callback that receives events.
 type OnEvent<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
 
 impl Session {
@@ -29,10 +28,10 @@ impl Session {
         &mut self,
         bytes: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         if self.partial.is_empty() {
-            let used = self.frames(bytes, script, each)?;
+            let used = self.handle_frames(bytes, script, on_event)?;
             if used < bytes.len() {
                 self.partial = script.buffer();
                 self.partial.extend_from_slice(&bytes[used..]);
@@ -41,7 +40,7 @@ impl Session {
         }
         let mut joined = std::mem::take(&mut self.partial);
         joined.extend_from_slice(bytes);
-        let used = self.frames(&joined, script, each)?;
+        let used = self.handle_frames(&joined, script, on_event)?;
         joined.drain(..used);
         if joined.is_empty() {
             script.recycle(joined);
@@ -52,11 +51,11 @@ impl Session {
     }
 
     /// Handles all complete frames and returns their size in bytes.
-    fn frames(
+    fn handle_frames(
         &mut self,
         bytes: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<usize, SessionError> {
         let mut used = 0;
         while let Some(head) = bytes[used..].first_chunk::<HEAD_BYTES>() {
@@ -66,41 +65,43 @@ impl Session {
             }
             let start = used + HEAD_BYTES;
             let Some(payload) = bytes.get(start..start + head.len) else { break };
-            self.frame(&head, payload, script, each)?;
+            self.handle_frame(&head, payload, script, on_event)?;
             used = start + head.len;
         }
         Ok(used)
     }
 
-    fn frame(
+    fn handle_frame(
         &mut self,
         head: &Head,
         payload: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         if self.block.is_some() != (head.kind == kind::CONTINUATION) {
             return Err(SessionError::Malformed("header block interrupted"));
         }
         match head.kind {
-            kind::DATA => self.data(head, payload, script, each),
-            kind::HEADERS | kind::CONTINUATION => self.headers(head, payload, script, each),
-            kind::RST_STREAM => {
-                let code = frame::number(payload).unwrap_or(0);
-                self.reset(head.stream, code, script, each)
+            kind::DATA => self.handle_data(head, payload, script, on_event),
+            kind::HEADERS | kind::CONTINUATION => {
+                self.handle_headers(head, payload, script, on_event)
             }
-            kind::SETTINGS => self.settings(head, payload, script),
+            kind::RST_STREAM => {
+                let code = frame::read_u31(payload).unwrap_or(0);
+                self.handle_reset(head.stream, code, script, on_event)
+            }
+            kind::SETTINGS => self.handle_settings(head, payload, script),
             kind::PING if !head.has(flag::ACK) => {
                 self.reserve_output(script);
                 frame::put_frame(kind::PING, flag::ACK, 0, payload, &mut self.out);
                 Ok(())
             }
             kind::GOAWAY => {
-                let code = payload.get(4..).and_then(frame::number).unwrap_or(0);
+                let code = payload.get(4..).and_then(frame::read_u31).unwrap_or(0);
                 Err(SessionError::GoAway(code))
             }
             kind::WINDOW_UPDATE => {
-                let increment = i64::from(frame::number(payload).unwrap_or(0));
+                let increment = i64::from(frame::read_u31(payload).unwrap_or(0));
                 match head.stream {
                     0 => self.window += increment,
                     stream if stream == self.push_stream => self.push_window += increment,
@@ -116,7 +117,7 @@ impl Session {
         }
     }
 
-    fn settings(
+    fn handle_settings(
         &mut self,
         head: &Head,
         payload: &[u8],
@@ -128,8 +129,8 @@ impl Session {
         for (id, value) in frame::settings(payload) {
             match id {
                 setting::HEADER_TABLE_SIZE if value < hpack::TABLE_BYTES as u32 => {
-                    self.plain = (value as usize) < script.table_bytes();
-                    self.table_update = Some(if self.plain { 0 } else { value });
+                    self.no_dynamic_table = (value as usize) < script.table_bytes();
+                    self.table_update = Some(if self.no_dynamic_table { 0 } else { value });
                 }
                 setting::MAX_CONCURRENT_STREAMS => self.streams_max = value,
                 setting::INITIAL_WINDOW_SIZE => {
@@ -146,17 +147,17 @@ impl Session {
         Ok(())
     }
 
-    fn data(
+    fn handle_data(
         &mut self,
         head: &Head,
         payload: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         self.return_window(head, script);
         let bytes = frame::unpadded(head, payload).ok_or(SessionError::Malformed("padding"))?;
         if head.stream == self.push_stream {
-            self.push_data(bytes, script, each)?;
+            self.push_data(bytes, script, on_event)?;
             if head.has(flag::END_STREAM) {
                 return Err(SessionError::Grpc(-1));
             }
@@ -172,7 +173,7 @@ impl Session {
         let steps = call.body.len() / WINDOW_STEP_BYTES;
         append(&mut call.body, bytes);
         if head.has(flag::END_STREAM) {
-            self.end_call(at, script, each)?;
+            self.end_call(at, script, on_event)?;
         } else if call.body.len() / WINDOW_STEP_BYTES > steps {
             self.reserve_output(script);
             frame::put_window_update(head.stream, WINDOW_STEP_BYTES as u32, &mut self.out);
@@ -201,7 +202,7 @@ impl Session {
         &mut self,
         bytes: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let mut pushed = std::mem::take(&mut self.pushed);
         let is_fresh = pushed.is_empty();
@@ -215,9 +216,9 @@ impl Session {
                 .map_err(|_| SessionError::Malformed("message on the stream is no Payload"))?;
             rest = &rest[used..];
             if push.kind == "SetupAckRequest" {
-                self.become_ready(script, each);
+                self.become_ready(script, on_event);
             } else {
-                each(self, script, Event::Push(push));
+                on_event(self, script, Event::Push(push));
             }
         }
         if rest.len() > MESSAGE_BYTES_MAX {
@@ -236,28 +237,29 @@ impl Session {
         Ok(())
     }
 
-    fn become_ready(&mut self, script: &mut Script, each: OnEvent<'_>) {
+    fn become_ready(&mut self, script: &mut Script, on_event: OnEvent<'_>) {
         if self.phase != Phase::Ready {
             self.phase = Phase::Ready;
-            each(self, script, Event::Ready);
+            on_event(self, script, Event::Ready);
         }
     }
 
-    fn headers(
+    fn handle_headers(
         &mut self,
         head: &Head,
         payload: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let mut ends_stream = head.has(flag::END_STREAM);
         if head.kind == kind::HEADERS {
             let bytes = frame::unpadded(head, payload).ok_or(SessionError::Malformed("padding"))?;
             if head.has(flag::END_HEADERS) {
-                return self.block(head.stream, ends_stream, bytes, script, each);
+                return self.handle_header_block(head.stream, ends_stream, bytes, script, on_event);
             }
             let bytes = bytes.to_vec();
-            self.block = Some(Box::new(Block { stream: head.stream, ends_stream, bytes }));
+            self.block =
+                Some(Box::new(PartialHeaderBlock { stream: head.stream, ends_stream, bytes }));
             return Ok(());
         }
         let Some(mut block) = self.block.take() else {
@@ -272,16 +274,16 @@ impl Session {
             return Ok(());
         }
         ends_stream = block.ends_stream;
-        self.block(head.stream, ends_stream, &block.bytes, script, each)
+        self.handle_header_block(head.stream, ends_stream, &block.bytes, script, on_event)
     }
 
-    fn block(
+    fn handle_header_block(
         &mut self,
         stream: u32,
         ends_stream: bool,
         bytes: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let mut grpc_status = None;
         let mut http_status = 200;
@@ -293,8 +295,8 @@ impl Session {
             })
             .map_err(|_| SessionError::Malformed("header block"))?;
         if stream == self.push_stream {
-            let broken = ends_stream || http_status != 200;
-            return if broken {
+            let is_ended = ends_stream || http_status != 200;
+            return if is_ended {
                 Err(SessionError::Grpc(grpc_status.unwrap_or(-1)))
             } else {
                 Ok(())
@@ -307,17 +309,17 @@ impl Session {
             self.calls[at].status = status;
         }
         if ends_stream || http_status != 200 {
-            self.end_call(at, script, each)?;
+            self.end_call(at, script, on_event)?;
         }
         Ok(())
     }
 
-    fn reset(
+    fn handle_reset(
         &mut self,
         stream: u32,
         code: u32,
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         if stream == self.push_stream {
             return Err(SessionError::Reset(code));
@@ -330,8 +332,8 @@ impl Session {
             if tag > TAG_INTERNAL {
                 return Err(SessionError::Reset(code));
             }
-            let fault = SessionError::Reset(code);
-            each(self, script, Event::Failed { tag, intended_ns, fault });
+            let error = SessionError::Reset(code);
+            on_event(self, script, Event::Failed { tag, intended_ns, error });
         }
         Ok(())
     }
@@ -340,7 +342,7 @@ impl Session {
         &mut self,
         at: usize,
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let Call { stream, tag, intended_ns, status, body } = self.calls.remove(at);
         self.cancel_upload(stream);
@@ -353,13 +355,13 @@ impl Session {
             _ => Err(SessionError::Malformed("answer is not one message")),
         };
         if tag > TAG_INTERNAL {
-            self.on_internal_response(tag, outcome?, script, each)?;
+            self.on_internal_response(tag, outcome?, script, on_event)?;
         } else {
             let event = match outcome {
                 Ok(message) => Event::Response { tag, intended_ns, message },
-                Err(fault) => Event::Failed { tag, intended_ns, fault },
+                Err(error) => Event::Failed { tag, intended_ns, error },
             };
-            each(self, script, event);
+            on_event(self, script, event);
         }
         script.recycle(body);
         Ok(())
@@ -372,7 +374,7 @@ impl Session {
         tag: u32,
         message: &[u8],
         script: &mut Script,
-        each: OnEvent<'_>,
+        on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let malformed = SessionError::Malformed("answer to the set-up");
         let payload = envelope::decode(message).map_err(|_| malformed)?;
@@ -390,7 +392,7 @@ impl Session {
             }
             self.phase = Phase::Probing;
         } else if outcome.result_code == 200 {
-            self.become_ready(script, each);
+            self.become_ready(script, on_event);
             return Ok(());
         } else if outcome.error_code != 301 {
             return Err(SessionError::Rejected(outcome.error_code));

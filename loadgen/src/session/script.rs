@@ -1,8 +1,8 @@
 //! What all sessions to one target share: header blocks, setup messages, spare buffers.
 
 use nacre_client::envelope;
-use nacre_client::http2::hpack::{self, Keep, Pool};
-use nacre_proto::client::Named;
+use nacre_client::http2::hpack::{self, FieldPool, Indexing};
+use nacre_proto::client::NamedMessage;
 use nacre_proto::client::request::{
     ConnectionSetupRequest, HealthCheckRequest, ServerCheckRequest,
 };
@@ -45,7 +45,7 @@ pub struct Script {
     pub(super) server_check: Vec<u8>,
     pub(super) setup: Vec<u8>,
     pub(super) health_check: Vec<u8>,
-    pub(super) pool: Pool,
+    pub(super) pool: FieldPool,
     spare: Vec<Vec<u8>>,
 }
 
@@ -62,7 +62,7 @@ impl Script {
             server_check: Self::message(&ServerCheckRequest::default()),
             setup: Self::setup_message(module),
             health_check: Self::message(&HealthCheckRequest::default()),
-            pool: Pool::default(),
+            pool: FieldPool::default(),
             spare: Vec::new(),
         }
     }
@@ -72,7 +72,7 @@ impl Script {
         let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
         Self::message(&ConnectionSetupRequest {
             // Like the Go SDK, the generator needs no workaround. A Java client would get a
-            // repeated first push (`docs/clients.md`), which the scenarios report as a fault.
+            // repeated first push (`docs/clients.md`), which the scenarios report as a failure.
             client_version: "Nacos-Go-Client:v2.2.7".into(),
             labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
             ability_table: Some([("fuzzyWatch".into(), true)].into()),
@@ -81,7 +81,7 @@ impl Script {
     }
 
     /// A request as a complete gRPC message, with the metadata that Java sends.
-    pub fn message<M: Named>(request: &M) -> Vec<u8> {
+    pub fn message<M: NamedMessage>(request: &M) -> Vec<u8> {
         let body = serde_json::to_vec(request).expect("requests have text keys only");
         let mut message = Vec::new();
         envelope::encode_message(M::NAME, CLIENT_IP, &[], &body, &mut message);
@@ -110,7 +110,6 @@ impl Script {
         self.spare.pop().unwrap_or_default()
     }
 
-    /// Returns a buffer for reuse.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         let is_reusable = buffer.capacity() > 0 && buffer.capacity() <= SPARE_BYTES_MAX;
         if is_reusable && self.spare.len() < SPARE_BUFFERS_MAX {
@@ -119,7 +118,6 @@ impl Script {
         }
     }
 
-    /// The gRPC message that acknowledges a push.
     pub(super) fn ack(&mut self, push_kind: &str, request_id: &str) -> Vec<u8> {
         let mut message = self.buffer();
         Self::put_ack(push_kind, request_id, &mut message);
@@ -139,11 +137,11 @@ impl Script {
 
 fn first_block(authority: &str) -> Vec<u8> {
     let mut block = Vec::new();
-    hpack::put_field(":authority", authority, Keep::Index, &mut block);
-    hpack::put_field(":path", UNARY_PATH, Keep::Index, &mut block);
+    hpack::put_field(":authority", authority, Indexing::Incremental, &mut block);
+    hpack::put_field(":path", UNARY_PATH, Indexing::Incremental, &mut block);
     put_method(&mut block);
     for (name, value) in FIELDS {
-        hpack::put_field(name, value, Keep::Index, &mut block);
+        hpack::put_field(name, value, Indexing::Incremental, &mut block);
     }
     block
 }
@@ -152,7 +150,7 @@ fn first_block(authority: &str) -> Vec<u8> {
 fn stream_block() -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_dynamic(FIELDS.len() + 1, &mut block);
-    hpack::put_field(":path", STREAM_PATH, Keep::Index, &mut block);
+    hpack::put_field(":path", STREAM_PATH, Indexing::Incremental, &mut block);
     put_method(&mut block);
     put_fields_after_stream(&mut block);
     block
@@ -176,18 +174,18 @@ fn put_fields_after_stream(block: &mut Vec<u8>) {
 
 fn plain_block(authority: &str, path: &str) -> Vec<u8> {
     let mut block = Vec::new();
-    hpack::put_field(":authority", authority, Keep::Forget, &mut block);
-    hpack::put_field(":path", path, Keep::Forget, &mut block);
+    hpack::put_field(":authority", authority, Indexing::Without, &mut block);
+    hpack::put_field(":path", path, Indexing::Without, &mut block);
     put_method(&mut block);
     for (name, value) in FIELDS {
-        hpack::put_field(name, value, Keep::Forget, &mut block);
+        hpack::put_field(name, value, Indexing::Without, &mut block);
     }
     block
 }
 
 fn put_method(block: &mut Vec<u8>) {
-    hpack::put_field(":method", "POST", Keep::Index, block);
-    hpack::put_field(":scheme", "http", Keep::Index, block);
+    hpack::put_field(":method", "POST", Indexing::Incremental, block);
+    hpack::put_field(":scheme", "http", Indexing::Incremental, block);
 }
 
 fn table_bytes(authority: &str) -> usize {
@@ -203,7 +201,7 @@ mod tests {
     #[test]
     fn later_blocks_decode_to_the_same_fields() {
         let script = Script::new("127.0.0.1:9848", "naming");
-        let (mut decoder, mut pool) = (Decoder::default(), Pool::default());
+        let (mut decoder, mut pool) = (Decoder::default(), FieldPool::default());
         let mut read = |block: &[u8]| {
             let mut fields = Vec::new();
             decoder

@@ -3,7 +3,7 @@
 use super::*;
 use nacre_client::envelope;
 use nacre_client::http2::frame::{HEAD_BYTES, Head, setting};
-use nacre_client::http2::hpack::{self, Keep, Pool};
+use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::request::HealthCheckRequest;
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ struct Peer {
     session: Session,
     script: Script,
     decoder: Decoder,
-    pool: Pool,
+    pool: FieldPool,
     events: Vec<String>,
 }
 
@@ -29,7 +29,7 @@ impl Peer {
     fn new() -> Self {
         let mut script = Script::new("127.0.0.1:9848", "naming");
         let session = Session::new(&mut script);
-        let (decoder, pool, events) = (Decoder::default(), Pool::default(), Vec::new());
+        let (decoder, pool, events) = (Decoder::default(), FieldPool::default(), Vec::new());
         Self { session, script, decoder, pool, events }
     }
 
@@ -60,7 +60,7 @@ impl Peer {
                     let payload = envelope::decode(message).unwrap_or_default();
                     format!("answer {tag} {} {}", payload.kind, payload.body.len())
                 }
-                Event::Failed { tag, fault, .. } => format!("failed {tag} {fault}"),
+                Event::Failed { tag, error: fault, .. } => format!("failed {tag} {fault}"),
                 Event::Push(push) => format!("push {}", push.kind),
             });
         })
@@ -109,8 +109,8 @@ impl Peer {
 
 fn put_response_head(stream: u32, out: &mut Vec<u8>) {
     let mut block = Vec::new();
-    hpack::put_field(":status", "200", Keep::Index, &mut block);
-    hpack::put_field("content-type", "application/grpc", Keep::Forget, &mut block);
+    hpack::put_field(":status", "200", Indexing::Incremental, &mut block);
+    hpack::put_field("content-type", "application/grpc", Indexing::Without, &mut block);
     frame::put_frame(kind::HEADERS, flag::END_HEADERS, stream, &block, out);
 }
 
@@ -124,7 +124,7 @@ fn put_message(stream: u32, message_kind: &str, body: &Value, out: &mut Vec<u8>)
 
 fn put_trailers(stream: u32, status: &str, out: &mut Vec<u8>) {
     let mut block = Vec::new();
-    hpack::put_field("grpc-status", status, Keep::Forget, &mut block);
+    hpack::put_field("grpc-status", status, Indexing::Without, &mut block);
     let flags = flag::END_HEADERS | flag::END_STREAM;
     frame::put_frame(kind::HEADERS, flags, stream, &block, out);
 }
@@ -153,8 +153,8 @@ fn without_negotiation_probes_until_registered() {
 #[test]
 fn rejected_server_check_fails_the_session() {
     let mut peer = Peer::new();
-    let refusal = json!({"resultCode": 500, "errorCode": 300});
-    let outcome = peer.feed(&response_frames(1, "ErrorResponse", &refusal));
+    let rejection = json!({"resultCode": 500, "errorCode": 300});
+    let outcome = peer.feed(&response_frames(1, "ErrorResponse", &rejection));
     assert_eq!(outcome, Err(SessionError::Rejected(300)));
 }
 
@@ -190,7 +190,7 @@ fn long_messages_are_joined_and_their_window_returned() {
     while let Some(head) = rest.first_chunk::<HEAD_BYTES>() {
         let head = Head::parse(head);
         if head.kind == kind::WINDOW_UPDATE {
-            let increment = frame::number(&rest[HEAD_BYTES..]).unwrap();
+            let increment = frame::read_u31(&rest[HEAD_BYTES..]).unwrap();
             returned[usize::from(head.stream == 5)] += increment;
         }
         rest = &rest[HEAD_BYTES + head.len..];
@@ -220,7 +220,7 @@ fn failed_call_does_not_affect_other_calls() {
         "answer 3 HealthCheckResponse 2",
     ];
     assert_eq!(peer.events, expected);
-    assert_eq!(peer.session.calls(), 0);
+    assert_eq!(peer.session.calls_in_flight(), 0);
 }
 
 #[test]
@@ -232,13 +232,13 @@ fn calls_wait_for_windows_and_streams() {
     assert!(peer.call(0));
     assert!(!peer.call(1), "one call beside the stream");
     peer.respond(5, "HealthCheckResponse", &json!({}));
-    let mut begun = 0;
+    let mut started = 0;
     while peer.call(2) {
-        begun += 1;
+        started += 1;
         let stream = peer.session.next_stream - 2;
         peer.respond(stream, "HealthCheckResponse", &json!({}));
         peer.take_requests();
-        assert!(begun < 10_000, "the connection's window ends");
+        assert!(started < 10_000, "the connection's window ends");
     }
     let mut bytes = Vec::new();
     frame::put_window_update(0, 1_000, &mut bytes);
@@ -253,7 +253,7 @@ fn calls_wait_for_windows_and_streams() {
 }
 
 #[test]
-fn a_server_without_a_table_gets_literals() {
+fn sends_literals_to_server_without_hpack_table() {
     for size in [0, 300, 2_000] {
         let mut peer = Peer::ready();
         let mut bytes = Vec::new();
@@ -264,7 +264,7 @@ fn a_server_without_a_table_gets_literals() {
         }
         let paths: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.path).collect();
         assert_eq!(paths, vec!["/Request/request"; 3], "with a table of {size}");
-        assert_eq!(peer.session.plain, size < 1_000);
+        assert_eq!(peer.session.no_dynamic_table, size < 1_000);
     }
 }
 
@@ -323,8 +323,8 @@ fn header_blocks_may_be_continued() {
     let mut peer = Peer::ready();
     assert!(peer.call(0));
     let mut block = Vec::new();
-    hpack::put_field(":status", "200", Keep::Index, &mut block);
-    hpack::put_field("x", "y", Keep::Index, &mut block);
+    hpack::put_field(":status", "200", Indexing::Incremental, &mut block);
+    hpack::put_field("x", "y", Indexing::Incremental, &mut block);
     let mut bytes = Vec::new();
     frame::put_frame(kind::HEADERS, 0, 5, &block[..2], &mut bytes);
     frame::put_frame(kind::CONTINUATION, 0, 5, &block[2..3], &mut bytes);
@@ -353,7 +353,7 @@ fn corrupt_input_fails_the_session_without_panic() {
     frame::put_settings(&[(setting::INITIAL_WINDOW_SIZE, u32::MAX)], &mut whole);
     frame::put_window_update(0, u32::MAX, &mut whole);
     let mut random = 0x2545_f491_4f6c_dd1du64;
-    let mut refused = 0;
+    let mut rejected = 0;
     for _ in 0..3_000 {
         let mut bytes = whole.clone();
         for _ in 0..3 {
@@ -365,8 +365,8 @@ fn corrupt_input_fails_the_session_without_panic() {
         }
         let mut peer = Peer::ready();
         assert!(peer.call(0));
-        refused += usize::from(peer.feed(&bytes).is_err());
+        rejected += usize::from(peer.feed(&bytes).is_err());
         assert!(peer.session.partial.len() <= bytes.len());
     }
-    assert!(refused > 1_000, "{refused}");
+    assert!(rejected > 1_000, "{rejected}");
 }

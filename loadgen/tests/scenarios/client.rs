@@ -8,13 +8,13 @@ use nacre_proto::client::push::NotifySubscriberRequest;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-const WAIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Polls a condition that no channel reports.
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT;
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what} within {WAIT:?}");
+fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "{what} within {TIMEOUT:?}");
         std::thread::yield_now();
     }
 }
@@ -43,16 +43,16 @@ fn registers_queries_lists_and_receives_pushes() {
     let instance = instance("10.0.0.1", 8080, &[("zone", "a")]);
     assert!(subscriber.subscribe(&service, "").unwrap().hosts.is_empty());
     publisher.register(&service, &instance).unwrap();
-    let (push, info) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let (push, info) = subscriber.wait_service(TIMEOUT, |info| info.hosts.len() == 1).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:8080"]);
     assert_eq!(info.hosts[0].metadata.as_ref().unwrap()["zone"], "a");
     let ack = format!("NotifySubscriberResponse {}", push.request_id.unwrap());
-    until("the ack", || registry.acks().contains(&ack));
+    wait_until("the ack", || registry.acks().contains(&ack));
     assert_eq!(subscriber.query(&service, "", false).unwrap().hosts.len(), 1);
     let (count, names) = subscriber.list("public", "DEFAULT_GROUP", 1, 10).unwrap();
     assert_eq!((count, names), (1, vec!["orders".to_owned()]));
     publisher.kill();
-    subscriber.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
+    subscriber.wait_service(TIMEOUT, |info| info.hosts.is_empty()).unwrap();
 }
 
 #[test]
@@ -61,20 +61,20 @@ fn acknowledges_according_to_ack_mode() {
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.set_ack_mode(AckMode::Manual);
     registry.broadcast("NotifySubscriberRequest", &json!({"requestId": "1", "serviceInfo": {}}));
-    let push = client.next_push(WAIT).unwrap();
+    let push = client.next_push(TIMEOUT).unwrap();
     assert_eq!(push.parse::<NotifySubscriberRequest>().unwrap().request_id.as_deref(), Some("1"));
     client.set_answer_detection(false);
     registry.broadcast("ClientDetectionRequest", &json!({"requestId": "2"}));
-    client.next_push(WAIT).unwrap();
+    client.next_push(TIMEOUT).unwrap();
     client.set_ack_mode(AckMode::Delay(Duration::from_millis(30)));
     client.set_answer_detection(true);
     let sent = Instant::now();
     registry.broadcast("ConnectResetRequest", &json!({"requestId": "3"}));
-    until("the late ack", || !registry.acks().is_empty());
+    wait_until("the late ack", || !registry.acks().is_empty());
     assert!(sent.elapsed() >= Duration::from_millis(30));
     client.nack(&push).unwrap();
     registry.broadcast("ClientDetectionRequest", &json!({"requestId": "4"}));
-    until("all acks", || registry.acks().len() == 3);
+    wait_until("all acks", || registry.acks().len() == 3);
     let mut acks = registry.acks();
     acks.sort();
     let expected =
@@ -91,8 +91,8 @@ fn distinguishes_error_kinds() {
     assert_eq!(client.health_check().unwrap_err().error_code(), Some(301));
     let error = client.call_bytes("/No/method", Vec::new()).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{error}");
-    let answer = client.call_raw("ServerCheckRequest", b"{}", &[]).unwrap();
-    assert_eq!(answer.outcome().unwrap().result_code, 200);
+    let response = client.call_raw("ServerCheckRequest", b"{}", &[]).unwrap();
+    assert_eq!(response.outcome().unwrap().result_code, 200);
     let error = client.next_push(Duration::from_millis(1)).unwrap_err();
     assert!(matches!(error, ClientError::Timeout { .. }), "{error}");
 }
@@ -109,7 +109,7 @@ fn paused_client_receives_pushes_after_resuming() {
     assert!(client.next_push(Duration::from_millis(100)).is_err());
     client.resume_reading();
     for _ in usize::from(early)..2 {
-        client.next_push(WAIT).unwrap();
+        client.next_push(TIMEOUT).unwrap();
     }
 }
 
@@ -117,37 +117,37 @@ fn paused_client_receives_pushes_after_resuming() {
 fn disconnects_gracefully_or_by_reset() {
     let registry = Registry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
-    until("the stream", || registry.streams() == 1);
+    wait_until("the stream", || registry.streams() == 1);
     drop(client);
-    until("the end after FIN", || registry.streams() == 0);
+    wait_until("the end after FIN", || registry.streams() == 0);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.kill();
-    until("the end after RST", || registry.streams() == 0);
+    wait_until("the end after RST", || registry.streams() == 0);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.close().unwrap();
-    until("the end after GOAWAY", || registry.streams() == 0);
-    let mut peer = RawPeer::greeted(registry.addr, WAIT).unwrap();
+    wait_until("the end after GOAWAY", || registry.streams() == 0);
+    let mut peer = RawPeer::handshake(registry.addr, TIMEOUT).unwrap();
     peer.send_setup(1, b"{}").unwrap();
-    until("the raw stream", || registry.streams() == 1);
+    wait_until("the raw stream", || registry.streams() == 1);
     peer.reset().unwrap();
-    until("the end of the raw stream", || registry.streams() == 0);
+    wait_until("the end of the raw stream", || registry.streams() == 0);
 }
 
 #[test]
 fn raw_peer_sends_and_reads_frames() {
     let registry = Registry::start(true);
-    let mut peer = RawPeer::greeted(registry.addr, WAIT).unwrap();
+    let mut peer = RawPeer::handshake(registry.addr, TIMEOUT).unwrap();
     peer.send_unary(1, "ServerCheckRequest", b"{}").unwrap();
-    let answer = peer.read_response(1, WAIT).unwrap();
-    assert_eq!(answer.header(":status"), Some("200"));
-    assert_eq!(answer.header("grpc-status"), Some("0"));
-    assert!(String::from_utf8_lossy(&answer.data).contains("connectionId"));
+    let response = peer.read_response(1, TIMEOUT).unwrap();
+    assert_eq!(response.header(":status"), Some("200"));
+    assert_eq!(response.header("grpc-status"), Some("0"));
+    assert!(String::from_utf8_lossy(&response.data).contains("connectionId"));
     peer.send_unary(3, "HealthCheckRequest", b"{}").unwrap();
-    let answer = peer.read_response(3, WAIT).unwrap();
-    assert!(String::from_utf8_lossy(&answer.data).contains("301"));
+    let response = peer.read_response(3, TIMEOUT).unwrap();
+    assert!(String::from_utf8_lossy(&response.data).contains("301"));
     // DATA on stream 0 is a connection error (RFC 9113, 6.1): PROTOCOL_ERROR.
     peer.send_frame(kind::DATA, 0, 0, b"x").unwrap();
-    assert_eq!(peer.expect_goaway(WAIT).unwrap(), 1);
-    peer.expect_close(WAIT).unwrap();
-    assert!(matches!(peer.next_frame(WAIT), Err(RawError::Closed | RawError::Reset)));
+    assert_eq!(peer.expect_goaway(TIMEOUT).unwrap(), 1);
+    peer.expect_close(TIMEOUT).unwrap();
+    assert!(matches!(peer.next_frame(TIMEOUT), Err(RawError::Closed | RawError::Reset)));
 }

@@ -7,8 +7,12 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
-const PLAN: Plan =
-    Plan { stay: 3, connections: 200, timeout: Duration::from_secs(20), alone: false };
+const PLAN: Plan = Plan {
+    idle_clients: 3,
+    connections: 200,
+    timeout: Duration::from_secs(20),
+    is_dedicated_host: false,
+};
 
 /// A proxy that never closes a connection.
 fn leaking_proxy(to: SocketAddr) -> SocketAddr {
@@ -39,7 +43,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream) {
 fn server_that_releases_sockets_passes() {
     let registry = Registry::start(true);
     let report = closes::run(&PLAN, &Target::new("registry", registry.addr)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("connections"), Some(200.0));
     assert_eq!(report.get("closed_by_server"), Some(100.0), "{}", report.text());
 }

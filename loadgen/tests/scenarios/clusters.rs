@@ -41,18 +41,18 @@ fn node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
 fn clients_of_a_lost_node_fail_over_to_the_next_one() {
     let (nodes, target) = cluster();
     nodes[0].retain_instances();
-    let report = node_loss(&target, || nodes[0].hang_up());
-    assert!(report.is_clean(), "{}", report.text());
+    let report = node_loss(&target, || nodes[0].disconnect_all());
+    assert!(report.is_success(), "{}", report.text());
     let counts = ["clients_lost", "clients_returned", "missing_instances"].map(|it| report.get(it));
     assert_eq!(counts, [16.0, 16.0, 0.0].map(Some), "{}", report.text());
     assert!(report.get("whole_again_s").unwrap() > 0.0, "{}", report.text());
-    assert_eq!(nodes.map(|node| node.accepted()), [16, 32, 16]);
+    assert_eq!(nodes.map(|node| node.accepted_count()), [16, 32, 16]);
 }
 
 #[test]
 fn instances_that_vanish_with_their_node_are_detected() {
     let (nodes, target) = cluster();
-    let report = node_loss(&target, || nodes[0].hang_up());
+    let report = node_loss(&target, || nodes[0].disconnect_all());
     assert!(report.text().contains("live instances were missing"), "{}", report.text());
     let missing = report.get("missing_instances").unwrap();
     assert!((1.0..=16.0).contains(&missing), "{}", report.text());
@@ -64,7 +64,7 @@ fn an_instance_that_is_missing_from_one_push_is_detected() {
     nodes[0].retain_instances();
     let report = node_loss(&target, || {
         nodes[0].inject(RegistryFault::MissingHost);
-        nodes[0].hang_up();
+        nodes[0].disconnect_all();
     });
     assert!(report.text().contains("live instances were missing"), "{}", report.text());
 }
@@ -77,12 +77,12 @@ fn a_redirect_is_acknowledged_and_leads_to_the_named_node() {
         let port = (nodes[2].addr.port() - 1_000).to_string();
         let redirect = json!({"requestId": "9", "serverIp": "127.0.0.1", "serverPort": port});
         nodes[0].broadcast("ConnectResetRequest", &redirect);
-        wait_for("all clients on the last node", || nodes[2].accepted() == 16 + CLIENTS);
-        let accepted = nodes.each_ref().map(Registry::accepted);
+        wait_for("all clients on the last node", || nodes[2].accepted_count() == 16 + CLIENTS);
+        let accepted = nodes.each_ref().map(Registry::accepted_count);
         assert_eq!(accepted, [16, 16, 16 + CLIENTS]);
         let acks = || nodes[0].acks().iter().filter(|it| *it == "ConnectResetResponse 9").count();
         wait_for("the acknowledgements", || acks() > 0);
-        nodes[2].hang_up();
+        nodes[2].disconnect_all();
     });
     assert_eq!(report.get("asked_to_leave"), Some(CLIENTS as f64), "{}", report.text());
     assert_eq!(report.get("missing_instances"), Some(0.0), "{}", report.text());

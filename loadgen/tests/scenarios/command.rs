@@ -10,11 +10,10 @@ use std::time::{Duration, Instant};
 
 const LOADGEN: &str = env!("CARGO_BIN_EXE_nacre-loadgen");
 
-/// A directory for this test only.
 fn temp_dir(name: &str) -> PathBuf {
-    let folder = std::env::temp_dir().join(format!("nacre-{name}-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
-    folder
+    let dir = std::env::temp_dir().join(format!("nacre-{name}-{}", std::process::id()));
+    std::fs::create_dir_all(&dir).unwrap();
+    dir
 }
 
 fn output_text(output: &Output) -> String {

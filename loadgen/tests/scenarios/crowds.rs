@@ -12,7 +12,7 @@ fn churn_plan() -> churn::Plan {
     churn::Plan {
         clients: 40,
         warmup_clients: 10,
-        each: 5,
+        per_client: 5,
         per_service: 10,
         metadata_bytes: 128,
         changers_percent: 15,
@@ -29,7 +29,7 @@ fn churn_plan() -> churn::Plan {
 fn churn_ends_with_correct_lists() {
     let registry = Registry::start(true);
     let report = churn::run(&churn_plan(), &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert!(report.get("changes").unwrap() >= 10.0, "{}", report.text());
     assert!(report.get("change_each_ns_p99").is_some(), "{}", report.text());
 }
@@ -48,7 +48,7 @@ fn mixed_calls_succeed_during_a_fleet_run() {
     let registry = Registry::start(true);
     let plan = mixed::Plan { fleet: fleet_plan(), rate: 400 };
     let report = mixed::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     for name in ["query_ns_p99", "list_ns_p99", "register_ns_p99", "deregister_ns_p99"] {
         assert!(report.get(name).unwrap() > 0.0, "{name}: {}", report.text());
     }
@@ -74,11 +74,11 @@ fn clients_recover_with_correct_lists_after_restart() {
         while restarting.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }
-        restarting.hang_up();
+        restarting.disconnect_all();
     });
     let report = reconnect::run(&plan, &probed_target(&registry)).unwrap();
     restarter.join().unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("clients_lost"), Some(47.0), "{}", report.text());
     assert!(report.get("outage_ns_max").unwrap() > 0.0, "{}", report.text());
     // Clients that have reconnected receive lists that are still incomplete.
@@ -88,16 +88,16 @@ fn clients_recover_with_correct_lists_after_restart() {
 #[test]
 fn clients_reconnect_on_connect_reset() {
     let registry = Registry::start(true);
-    let asking = registry.clone();
-    let asker = std::thread::spawn(move || {
-        while asking.health_checks() < 2 * 47 {
+    let redirecting = registry.clone();
+    let redirector = std::thread::spawn(move || {
+        while redirecting.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }
-        asking.broadcast("ConnectResetRequest", &serde_json::json!({"requestId": "9"}));
+        redirecting.broadcast("ConnectResetRequest", &serde_json::json!({"requestId": "9"}));
     });
     let report = reconnect::run(&reconnect_plan(), &probed_target(&registry)).unwrap();
-    asker.join().unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    redirector.join().unwrap();
+    assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("asked_to_leave"), Some(47.0), "{}", report.text());
     assert_eq!(report.get("clients_lost"), Some(47.0), "{}", report.text());
 }
@@ -118,7 +118,7 @@ fn server_that_does_not_stop_is_reported() {
 /// The measured process and the server end during the run: there must be a report, whatever its
 /// figures are.
 #[test]
-fn a_server_killed_in_mid_run_ends_in_a_report() {
+fn server_killed_mid_run_still_produces_report() {
     let registry = Registry::start(true);
     let mut process = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
     let server = Probe::from_pid(process.id()).unwrap();
@@ -129,7 +129,7 @@ fn a_server_killed_in_mid_run_ends_in_a_report() {
         }
         process.kill().unwrap();
         process.wait().unwrap();
-        dying.hang_up();
+        dying.disconnect_all();
     });
     let plan = fleet::Plan { hold: Duration::from_secs(60), ..fleet_plan() };
     let target = Target::new("killed", registry.addr).with_probe(server);
@@ -144,7 +144,7 @@ fn config_plan() -> config::Plan {
     config::Plan {
         clients: 20,
         configs: 15,
-        each: 3,
+        per_client: 3,
         content_bytes: 300,
         publish_rate: 200,
         query_rate: 200,
@@ -159,7 +159,7 @@ fn config_plan() -> config::Plan {
 fn every_listener_has_the_last_content() {
     let registry = Registry::start(true);
     let report = config::run(&config_plan(), &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert!(report.get("published").unwrap() > 10.0, "{}", report.text());
     for name in
         ["publish_ns_p99", "query_ns_p99", "notify_ns_p99", "notify_blind_ns_p99", "known_ns_p99"]
@@ -176,7 +176,7 @@ fn a_config_of_a_megabyte_reaches_its_listeners() {
     let plan = config::Plan {
         clients: 3,
         configs: 1,
-        each: 1,
+        per_client: 1,
         content_bytes: 1_100_000,
         publish_rate: 1,
         query_rate: 0,
@@ -184,7 +184,7 @@ fn a_config_of_a_megabyte_reaches_its_listeners() {
         ..config_plan()
     };
     let report = config::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert!(report.get("known_last_ns_max").is_some(), "{}", report.text());
 }
 
@@ -193,7 +193,7 @@ fn run_config_with_fault(fault: RegistryFault) -> Report {
     registry.inject(fault);
     let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };
     let report = config::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(!report.is_clean(), "{fault:?}: {}", report.text());
+    assert!(!report.is_success(), "{fault:?}: {}", report.text());
     report
 }
 

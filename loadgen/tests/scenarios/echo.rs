@@ -47,15 +47,15 @@ fn serve(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
     (address, requests)
 }
 
-fn serve_connection(mut stream: TcpStream, responder: Responder, counted: &AtomicU64) {
+fn serve_connection(mut stream: TcpStream, responder: Responder, counter: &AtomicU64) {
     stream.set_nodelay(true).unwrap();
-    let (mut bytes, mut answered, mut chunk) = (0, 0, [0; 1_000]);
+    let (mut bytes, mut responded, mut chunk) = (0, 0, [0; 1_000]);
     while let Ok(read @ 1..) = stream.read(&mut chunk) {
         bytes += read as u64;
-        let whole = bytes / REQUEST_BYTES as u64;
-        counted.fetch_add(whole - answered, Ordering::Relaxed);
-        let Some(len) = responder(whole - answered, answered) else { return };
-        answered = whole;
+        let complete = bytes / REQUEST_BYTES as u64;
+        counter.fetch_add(complete - responded, Ordering::Relaxed);
+        let Some(len) = responder(complete - responded, responded) else { return };
+        responded = complete;
         for part in vec![1; len].chunks(RESPONSE_BYTES - 1) {
             if stream.write_all(part).is_err() {
                 return;
@@ -73,7 +73,7 @@ fn responses_are_counted_by_bytes() {
     let (address, requests) = serve(|requests, _| Some(requests as usize * RESPONSE_BYTES));
     // Long enough for a busy machine to count CPU time.
     let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     let measured = report.get("requests_per_s").unwrap();
     // The warm-up and the requests at the end are not measured, so the figure is lower than the
     // count. On a busy machine the measured part may be slightly shorter than configured.

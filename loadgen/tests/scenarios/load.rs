@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 /// Waits for a condition, for at most a minute.
 pub fn wait_for(what: &str, condition: impl Fn() -> bool) {
-    let began = Instant::now();
+    let started = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
+        assert!(started.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -34,11 +34,12 @@ pub fn probed_target(registry: &Registry) -> Target {
     Target::new("registry", registry.addr).with_probe(Probe::current_process())
 }
 
-/// Repeats the run until it has results: a machine that is blocked for a whole run is not a fault.
+/// Repeats the run until it has results: a machine that is blocked for a whole run is not a
+/// failure.
 fn run(plan: &Plan, registry: &Registry) -> Report {
     for _ in 0..5 {
         let report = unary::run(plan, &probed_target(registry)).unwrap();
-        assert!(report.is_clean(), "{}", report.text());
+        assert!(report.is_success(), "{}", report.text());
         if report.get("requests_per_s").unwrap() > 0.0 {
             return report;
         }
@@ -98,16 +99,16 @@ fn idle_clients_stay_connected_and_ack_detections() {
         settle: Duration::from_millis(20),
         hold: Duration::from_millis(300),
     };
-    let asking = registry.clone();
-    let asker = std::thread::spawn(move || {
-        while asking.streams() < 40 {
+    let detecting = registry.clone();
+    let detector = std::thread::spawn(move || {
+        while detecting.streams() < 40 {
             std::thread::yield_now();
         }
-        asking.broadcast("ClientDetectionRequest", &serde_json::json!({"requestId": "7"}));
+        detecting.broadcast("ClientDetectionRequest", &serde_json::json!({"requestId": "7"}));
     });
     let report = idle::run(&plan, &probed_target(&registry)).unwrap();
-    asker.join().unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    detector.join().unwrap();
+    assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(40.0));
     assert_eq!(registry.acks(), vec!["ClientDetectionResponse 7"; 40]);
     while registry.streams() > 0 {
@@ -128,7 +129,7 @@ fn a_change_reaches_every_subscriber() {
         run: "fanout".into(),
     };
     let report = fanout::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert!(report.text().contains("change to last subscriber"), "{}", report.text());
 }
 
@@ -145,7 +146,7 @@ fn bystanders_are_measured_before_and_during_a_broadcast() {
         run: "fanout".into(),
     };
     let report = fanout::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert!(report.get("beside_quiet_ns_p99").unwrap() > 0.0, "{}", report.text());
     assert!(report.get("acked_ns_max") >= report.get("last_ns_max"), "{}", report.text());
 }
@@ -169,7 +170,7 @@ fn fleet_ends_with_correct_lists() {
     let registry = Registry::start(false);
     let plan = fleet_plan();
     let report = fleet::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(47.0));
     assert!(report.text().contains("change to last subscriber"), "{}", report.text());
 }
@@ -188,7 +189,7 @@ fn run_fleet_with_fault(fault: RegistryFault) -> String {
     let plan = fleet::Plan { hold, timeout: Duration::from_millis(500), ..fleet_plan() };
     let report = fleet::run(&plan, &Target::new("liar", registry.addr)).unwrap();
     injector.join().unwrap();
-    assert!(!report.is_clean(), "{fault:?}: {}", report.text());
+    assert!(!report.is_success(), "{fault:?}: {}", report.text());
     report.text()
 }
 
@@ -227,7 +228,7 @@ fn server_disconnect_is_reported() {
         while gone.streams() < 3 {
             std::thread::yield_now();
         }
-        gone.hang_up();
+        gone.disconnect_all();
     });
     let report = unary::run(&plan, &Target::new("gone", registry.addr));
     killer.join().unwrap();

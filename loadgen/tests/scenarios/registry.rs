@@ -48,7 +48,6 @@ pub enum RegistryFault {
     WrongContent,
 }
 
-/// A config: its content, its previous content, and its listeners.
 #[derive(Default)]
 struct Config {
     content: String,
@@ -81,7 +80,7 @@ struct State {
 /// The per-node state of a registry.
 #[derive(Default)]
 struct Node {
-    hang_up: tokio::sync::Notify,
+    disconnect: tokio::sync::Notify,
     accepted: AtomicUsize,
 }
 
@@ -120,7 +119,8 @@ impl Registry {
                     state.connections += 1;
                     let id = state.connections;
                     let (node, state) = (own.clone(), shared.clone());
-                    let link = Link { id, peer, node, state, subscribing: Arc::default() };
+                    let link =
+                        ClientConnection { id, peer, node, state, subscribing: Arc::default() };
                     tokio::spawn(link.serve(socket));
                 }
             });
@@ -128,8 +128,7 @@ impl Registry {
         Self { addr: receiver.recv().unwrap(), node, state }
     }
 
-    /// The number of connections that this node has accepted.
-    pub fn accepted(&self) -> usize {
+    pub fn accepted_count(&self) -> usize {
         self.node.accepted.load(Ordering::SeqCst)
     }
 
@@ -143,7 +142,6 @@ impl Registry {
         self.state.lock().unwrap().wrong_types
     }
 
-    /// The number of subscriptions.
     pub fn subscriptions(&self) -> usize {
         self.state.lock().unwrap().subscribers.values().map(BTreeMap::len).sum()
     }
@@ -153,14 +151,13 @@ impl Registry {
         self.state.lock().unwrap().acks.clone()
     }
 
-    /// Activates a fault.
-    pub fn inject(&self, lie: RegistryFault) {
-        self.state.lock().unwrap().fault = lie;
+    pub fn inject(&self, fault: RegistryFault) {
+        self.state.lock().unwrap().fault = fault;
     }
 
     /// Closes all current connections of this node.
-    pub fn hang_up(&self) {
-        self.node.hang_up.notify_waiters();
+    pub fn disconnect_all(&self) {
+        self.node.disconnect.notify_waiters();
     }
 
     /// Sends a message on every open stream.
@@ -175,19 +172,17 @@ impl Registry {
         self.state.lock().unwrap().health_checks
     }
 
-    /// The number of configs.
     pub fn configs(&self) -> usize {
         self.state.lock().unwrap().configs.len()
     }
 
-    /// The number of open streams.
     pub fn streams(&self) -> usize {
         self.state.lock().unwrap().streams.len()
     }
 }
 
 #[derive(Clone)]
-struct Link {
+struct ClientConnection {
     id: u64,
     peer: SocketAddr,
     node: Arc<Node>,
@@ -197,11 +192,11 @@ struct Link {
     subscribing: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Link {
+impl ClientConnection {
     async fn serve(self, socket: TcpStream) {
         socket.set_nodelay(true).unwrap();
-        // A connection counts as accepted only when it can no longer miss a hang-up.
-        let mut end = std::pin::pin!(self.node.hang_up.notified());
+        // A connection counts as accepted only when it can no longer miss `disconnect_all`.
+        let mut end = std::pin::pin!(self.node.disconnect.notified());
         self.node.accepted.fetch_add(1, Ordering::SeqCst);
         if let Ok(mut connection) = h2::server::handshake(socket).await {
             loop {
@@ -264,9 +259,9 @@ impl Link {
         let body: Value = serde_json::from_slice(request.body).unwrap();
         let is_subscription = request.kind == "SubscribeServiceRequest";
         let guard = if is_subscription { Some(self.subscribing.lock().await) } else { None };
-        let (kind, answer) = self.handle(request.kind, &body);
+        let (kind, response) = self.handle(request.kind, &body);
         let mut out = Vec::new();
-        envelope::encode_message(&kind, "", &[], answer.to_string().as_bytes(), &mut out);
+        envelope::encode_message(&kind, "", &[], response.to_string().as_bytes(), &mut out);
         let _ = stream.send_data(out.into(), false);
         let _ = stream.send_trailers(trailers());
         if guard.is_some() {
@@ -290,11 +285,11 @@ impl Link {
             return ("ErrorResponse".into(), rejection);
         }
         let service = body["serviceName"].as_str().unwrap_or_default().to_owned();
-        let mut answer = json!({"resultCode": 200, "errorCode": 0, "success": true});
+        let mut response = json!({"resultCode": 200, "errorCode": 0, "success": true});
         match kind {
             "HealthCheckRequest" if state.fault == RegistryFault::WrongType => {
                 state.wrong_types += 1;
-                return ("InstanceResponse".into(), answer);
+                return ("InstanceResponse".into(), response);
             }
             "HealthCheckRequest" => state.health_checks += 1,
             "InstanceRequest" => {
@@ -306,7 +301,7 @@ impl Link {
                 } else {
                     publishers.remove(&self.id);
                 }
-                answer["type"] = body["type"].clone();
+                response["type"] = body["type"].clone();
                 state.push(&service);
             }
             "BatchInstanceRequest" => {
@@ -322,14 +317,14 @@ impl Link {
                 } else {
                     subscribers.remove(&self.id);
                 }
-                answer["serviceInfo"] = state.info(&service);
+                response["serviceInfo"] = state.info(&service);
             }
-            "ServiceQueryRequest" => answer["serviceInfo"] = state.info(&service),
+            "ServiceQueryRequest" => response["serviceInfo"] = state.info(&service),
             "ServiceListRequest" => {
                 let names: Vec<_> = state.services.keys().collect();
                 let size = body["pageSize"].as_u64().unwrap() as usize;
-                answer["count"] = names.len().into();
-                answer["serviceNames"] = json!(&names[..names.len().min(size)]);
+                response["count"] = names.len().into();
+                response["serviceNames"] = json!(&names[..names.len().min(size)]);
             }
             _ => return state.config(kind, body, self.id),
         }
@@ -337,14 +332,14 @@ impl Link {
             "ServiceQueryRequest" => "QueryServiceResponse".into(),
             _ => kind.replace("Request", "Response"),
         };
-        (name, answer)
+        (name, response)
     }
 
     async fn stream(self, mut body: RecvStream, mut stream: SendStream<Bytes>) {
-        let (outbox, mut waiting) = mpsc::channel::<(String, Vec<u8>)>(STREAM_QUEUE_MAX);
+        let (outbox, mut queue) = mpsc::channel::<(String, Vec<u8>)>(STREAM_QUEUE_MAX);
         let subscribing = self.subscribing.clone();
         tokio::spawn(async move {
-            while let Some((kind, body)) = waiting.recv().await {
+            while let Some((kind, body)) = queue.recv().await {
                 let _guard = subscribing.lock().await;
                 if kind == END {
                     let _ = stream.send_trailers(trailers());

@@ -30,14 +30,14 @@ fn run(plan: &rolling::Plan, registry: &Registry) -> Report {
 fn faulty_run(fault: RegistryFault) -> Report {
     let registry = Registry::start(true);
     registry.inject(fault);
-    let patience = Duration::from_secs(3);
-    run(&rolling::Plan { bystander_every: Duration::ZERO, timeout: patience, ..plan() }, &registry)
+    let timeout = Duration::from_secs(3);
+    run(&rolling::Plan { bystander_every: Duration::ZERO, timeout, ..plan() }, &registry)
 }
 
 #[test]
 fn all_subscribers_end_with_the_new_instances() {
     let report = run(&plan(), &Registry::start(true));
-    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.text());
     for name in ["disconnects", "wrong_final_lists", "incomplete_lists"] {
         assert_eq!(report.get(name), Some(0.0), "{name}: {}", report.text());
     }
@@ -65,8 +65,8 @@ fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
     registry.inject(RegistryFault::MissingHost);
     let other_nodes = vec![registry.add_node().addr];
     let target = Target { other_nodes, ..Target::new("cluster", registry.addr) };
-    let patience = Duration::from_secs(3);
-    let plan = rolling::Plan { bystander_every: Duration::ZERO, timeout: patience, ..plan() };
+    let timeout = Duration::from_secs(3);
+    let plan = rolling::Plan { bystander_every: Duration::ZERO, timeout, ..plan() };
     let text = rolling::run(&plan, &target).unwrap().text();
     assert!(text.contains("lists lost a live instance"), "{text}");
 }
@@ -80,10 +80,10 @@ fn disconnects_are_counted() {
         scope.spawn(|| {
             wait_for("all subscriptions", || registry.subscriptions() == 21 + 2);
             wait_for("the bystanders' changes", || registry.acks().len() > 20);
-            registry.hang_up();
+            registry.disconnect_all();
         });
         run(&plan, &registry)
     });
     assert_eq!(report.get("disconnects"), Some(7.0 + 21.0 + 2.0), "{}", report.text());
-    assert!(!report.is_clean());
+    assert!(!report.is_success());
 }

@@ -26,8 +26,8 @@ fn values(report: &Report, series: &str) -> u64 {
 fn the_threads_share_a_fleet() {
     let registry = Registry::start(true);
     let report = fleet::run(&fleet_plan(), &target(&registry, Driver::Native)).unwrap();
-    assert!(report.is_clean(), "{}", report.text());
-    assert_eq!((report.get("clients_held"), registry.accepted()), (Some(47.0), 47));
+    assert!(report.is_success(), "{}", report.text());
+    assert_eq!((report.get("clients_held"), registry.accepted_count()), (Some(47.0), 47));
     let one_service = fleet::Plan { per_service: 47, ..fleet_plan() };
     let error = fleet::run(&one_service, &target(&registry, Driver::Native)).unwrap_err();
     assert_eq!(error.to_string(), "1 services are too few for 3 threads");
@@ -47,7 +47,7 @@ fn every_push_of_every_thread_is_in_the_histogram() {
             run: "fanout".into(),
         };
         let report = fanout::run(&plan, &target(&registry, driver)).unwrap();
-        assert!(report.is_clean(), "{}", report.text());
+        assert!(report.is_success(), "{}", report.text());
         let counts = ["first", "each", "last"].map(|series| values(&report, series));
         assert_eq!(counts, [5, 100, 5], "{}", report.text());
         wait_for("the acknowledgements", || registry.acks().len() >= 100);
@@ -62,7 +62,7 @@ fn the_h2_driver_makes_every_scheduled_call() {
         let plan =
             unary::Plan { rate: Some(300), duration: Duration::from_secs(1), ..plan(request) };
         let report = unary::run(&plan, &target(&registry, Driver::H2)).unwrap();
-        assert!(report.is_clean(), "{}", report.text());
+        assert!(report.is_success(), "{}", report.text());
         assert_eq!(values(&report, "latency"), 300, "{}", report.text());
     }
 }
@@ -76,7 +76,7 @@ fn the_h2_driver_detects_wrong_responses_and_lost_connections() {
             wait_for("the load", || registry.health_checks() > 100);
             registry.inject(RegistryFault::WrongType);
             wait_for("wrong responses", || registry.wrong_types() > 100);
-            registry.hang_up();
+            registry.disconnect_all();
         });
         unary::run(&plan, &Target { threads: 1, ..target(&registry, Driver::H2) }).unwrap()
     });

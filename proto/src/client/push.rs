@@ -2,7 +2,7 @@
 //! their `requestId`.
 
 use super::request::requests;
-use super::{ConfigContext, FuzzyContext, Map, Named, ServiceInfo};
+use super::{ConfigContext, FuzzyContext, Map, NamedMessage, ServiceInfo};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Requests of clients.
 
-use super::{Instance, ListenContext, Map, Named};
+use super::{Instance, ListenContext, Map, NamedMessage};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ macro_rules! requests {
             }
         }
 
-        impl Named for $name {
+        impl NamedMessage for $name {
             const NAME: &'static str = stringify!($name);
         }
     )*};

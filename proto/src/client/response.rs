@@ -1,6 +1,6 @@
 //! Responses of servers to calls, and of clients to pushes.
 
-use super::{ChangedConfig, Named, ServiceInfo};
+use super::{ChangedConfig, NamedMessage, ServiceInfo};
 use crate::code::RESULT_OK;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,7 @@ macro_rules! responses {
             }
         }
 
-        impl Named for $name {
+        impl NamedMessage for $name {
             const NAME: &'static str = stringify!($name);
         }
     )*};

@@ -1,23 +1,23 @@
 //! JSON strings: borrowed when they have no escapes, otherwise copied.
 
-use super::{Scan, TRUNCATED};
+use super::{Scanner, TRUNCATED};
 use crate::fault::ParseError;
-use crate::json::plain_end;
+use crate::json::find_escape;
 use std::borrow::Cow;
 
-impl<'a> Scan<'a> {
+impl<'a> Scanner<'a> {
     /// Reads a string, starting at its opening quote.
     #[inline(always)]
     pub(super) fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.at + 1;
-        self.at = plain_end(self.text.as_bytes(), start);
+        self.at = find_escape(self.text.as_bytes(), start);
         match self.text.as_bytes().get(self.at) {
             Some(b'"') => {
                 let plain = &self.text[start..self.at];
                 self.at += 1;
                 Ok(Cow::Borrowed(plain))
             }
-            Some(b'\\') => self.escaped(start).map(Cow::Owned),
+            Some(b'\\') => self.read_escaped(start).map(Cow::Owned),
             Some(_) => Err(self.error("an unescaped control character in a string")),
             None => Err(self.error(TRUNCATED)),
         }
@@ -25,7 +25,7 @@ impl<'a> Scan<'a> {
 
     /// Copies a string that has escapes, which is rare.
     #[cold]
-    fn escaped(&mut self, start: usize) -> Result<String, ParseError> {
+    fn read_escaped(&mut self, start: usize) -> Result<String, ParseError> {
         let bytes = self.text.as_bytes();
         let mut text = String::from(&self.text[start..self.at]);
         loop {
@@ -39,7 +39,7 @@ impl<'a> Scan<'a> {
                     return Err(self.error("an unescaped control character in a string"));
                 }
                 Some(_) => {
-                    let end = plain_end(bytes, self.at);
+                    let end = find_escape(bytes, self.at);
                     text.push_str(&self.text[self.at..end]);
                     self.at = end;
                 }
@@ -102,7 +102,7 @@ mod tests {
     use crate::scan::Scalar;
 
     fn text(json: &str) -> Result<String, &'static str> {
-        let mut scan = Scan::new(json.as_bytes()).unwrap();
+        let mut scan = Scanner::new(json.as_bytes()).unwrap();
         match scan.scalar().map_err(|error| error.reason())? {
             Scalar::Text(text) => Ok(text.into_owned()),
             other => panic!("{other:?}"),

@@ -2,7 +2,7 @@
 
 pub use crate::generated::external::authorization::*;
 
-/// The path of the one call.
+/// The path of the service's only method.
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {
@@ -19,7 +19,7 @@ mod tests {
 
     /// Bytes as grpc-go writes them.
     #[test]
-    fn only_a_response_without_error_allows() {
+    fn only_ok_response_allows_request() {
         for (bytes, allows) in [
             (&b""[..], true),
             (b"\x0a\x00", true),

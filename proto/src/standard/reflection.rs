@@ -35,10 +35,7 @@ struct File {
 
 impl Schema {
     /// Reads a serialized `google.protobuf.FileDescriptorSet`.
-    ///
-    /// # Errors
-    /// The bytes are not a valid descriptor set.
-    pub fn read(descriptors: &[u8]) -> Result<Self, DecodeError> {
+    pub fn from_descriptors(descriptors: &[u8]) -> Result<Self, DecodeError> {
         let mut schema = Self::default();
         for descriptor in FileSet::decode(descriptors)?.file {
             let head = FileHead::decode(&*descriptor)?;
@@ -91,9 +88,6 @@ impl Schema {
     }
 
     /// Responds to one request of a reflection stream.
-    ///
-    /// # Errors
-    /// The bytes are not a `ServerReflectionRequest`.
     pub fn respond(&self, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = ServerReflectionRequest::decode(request)?;
         let response = match &request.message_request {
@@ -120,8 +114,8 @@ impl Schema {
                 })
             }
             Some(MessageRequest::AllExtensionNumbersOfType(name)) => not_found(name),
-            Some(MessageRequest::FileContainingExtension(asked)) => {
-                not_found(&format!("{} {}", asked.containing_type, asked.extension_number))
+            Some(MessageRequest::FileContainingExtension(extension)) => {
+                not_found(&format!("{} {}", extension.containing_type, extension.extension_number))
             }
             None => error(INVALID_ARGUMENT, "message_request is not set".to_owned()),
         };
@@ -132,8 +126,8 @@ impl Schema {
     }
 
     /// A file and everything that it imports, itself first.
-    fn files(&self, found: Option<&usize>, name: &str) -> MessageResponse {
-        let Some(first) = found else { return not_found(name) };
+    fn files(&self, index: Option<&usize>, name: &str) -> MessageResponse {
+        let Some(first) = index else { return not_found(name) };
         let mut order = vec![*first];
         let mut next = 0;
         while let Some(at) = order.get(next) {
@@ -168,14 +162,15 @@ mod tests {
     use super::*;
 
     fn reflect(message: MessageRequest) -> MessageResponse {
-        let schema = Schema::read(DESCRIPTORS).expect("the schema is well-formed");
+        let schema = Schema::from_descriptors(DESCRIPTORS).expect("the schema is well-formed");
         let request =
             ServerReflectionRequest { host: "h".to_owned(), message_request: Some(message) };
-        let answer = schema.respond(&request.encode_to_vec()).expect("the request is well-formed");
-        let answer = ServerReflectionResponse::decode(&*answer).expect("so is the answer");
-        assert_eq!(answer.original_request, Some(request));
-        assert_eq!(answer.valid_host, "h");
-        answer.message_response.expect("there always is one")
+        let response =
+            schema.respond(&request.encode_to_vec()).expect("the request is well-formed");
+        let response = ServerReflectionResponse::decode(&*response).expect("so is the answer");
+        assert_eq!(response.original_request, Some(request));
+        assert_eq!(response.valid_host, "h");
+        response.message_response.expect("there always is one")
     }
 
     fn names(response: &MessageResponse) -> Vec<String> {
@@ -227,13 +222,13 @@ mod tests {
     #[test]
     fn unknown_names_return_not_found() {
         let extension = ExtensionRequest { containing_type: "Payload".into(), extension_number: 1 };
-        for question in [
+        for request in [
             MessageRequest::FileByFilename("no.proto".to_owned()),
             MessageRequest::FileContainingSymbol("No".to_owned()),
             MessageRequest::FileContainingExtension(extension),
             MessageRequest::AllExtensionNumbersOfType("No".to_owned()),
         ] {
-            let MessageResponse::ErrorResponse(error) = reflect(question) else {
+            let MessageResponse::ErrorResponse(error) = reflect(request) else {
                 panic!("no error")
             };
             assert_eq!(error.error_code, NOT_FOUND);
@@ -244,9 +239,9 @@ mod tests {
         };
         assert!(found.extension_number.is_empty());
         let schema = Schema::default();
-        let answer = schema.respond(&[]).expect("an empty message is valid protobuf");
-        let answer = ServerReflectionResponse::decode(&*answer).expect("a response");
-        let Some(MessageResponse::ErrorResponse(error)) = answer.message_response else {
+        let response = schema.respond(&[]).expect("an empty message is valid protobuf");
+        let response = ServerReflectionResponse::decode(&*response).expect("a response");
+        let Some(MessageResponse::ErrorResponse(error)) = response.message_response else {
             panic!("no error")
         };
         assert_eq!(error.error_code, INVALID_ARGUMENT);

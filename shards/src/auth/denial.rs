@@ -3,7 +3,6 @@
 /// The status of most denials, whatever their reason: SDKs log in again on 403.
 pub const STATUS: u16 = 403;
 
-/// Why a request is denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
     /// No token and no password, an unknown user, or a wrong password. The response does not reveal
@@ -13,7 +12,6 @@ pub enum Denial {
     Invalid,
     /// The token has an unsupported signature algorithm.
     Algorithm,
-    /// The token has expired.
     Expired,
     /// The user was deleted or got a new password after the token was issued.
     Revoked,

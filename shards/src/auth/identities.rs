@@ -36,7 +36,7 @@ pub struct User {
 
 impl User {
     pub fn has_role(&self, role: &str) -> bool {
-        self.roles.iter().any(|known| **known == *role)
+        self.roles.iter().any(|assigned| **assigned == *role)
     }
 
     pub fn is_administrator(&self) -> bool {
@@ -50,7 +50,6 @@ impl fmt::Debug for User {
     }
 }
 
-/// One permission of a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
     pub pattern: Pattern,
@@ -67,7 +66,6 @@ pub enum PermissionAction {
 }
 
 impl PermissionAction {
-    /// Parses the text form.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
             "r" => Some(PermissionAction::Read),
@@ -147,12 +145,10 @@ impl Identities {
         self.signing_key.as_ref()
     }
 
-    /// Whether any user is an administrator.
     pub fn has_administrator(&self) -> bool {
         self.users.values().any(|user| user.is_administrator())
     }
 
-    /// Whether any user has this role.
     pub fn has_role(&self, role: &str) -> bool {
         self.users.values().any(|user| user.has_role(role))
     }
@@ -164,11 +160,11 @@ impl Identities {
 
     /// (role, user), in the order of users.
     pub fn roles(&self) -> impl Iterator<Item = (&str, &str)> {
-        let of = |(name, user): (_, _)| {
+        let role_pairs = |(name, user): (_, _)| {
             let (name, user): (&Arc<str>, &Arc<User>) = (name, user);
             user.roles.iter().map(move |role| (&**role, &**name))
         };
-        self.users.iter().flat_map(of)
+        self.users.iter().flat_map(role_pairs)
     }
 
     /// (role, resource, action), in the order of roles.
@@ -191,9 +187,6 @@ impl Identities {
     /// Decides whether a user may do this (`auth.md` 3.3). An unknown or revoked user has no
     /// permission. Costs one look-up for each role and one comparison for each
     /// permission.
-    ///
-    /// # Errors
-    /// [`Denial::Forbidden`].
     pub fn decide(
         &self,
         subject: &Subject,
@@ -211,11 +204,11 @@ impl Identities {
     }
 
     /// The permissions of one user, for repeated decisions. An unknown user has none.
-    pub fn granted(&self, subject: &Subject) -> Granted {
+    pub fn granted(&self, subject: &Subject) -> UserPermissions {
         let rows = self.roles_of(subject).filter_map(|role| self.permissions.get(role)).cloned();
         let is_administrator = self.is_administrator(subject);
         let (private, user) = (self.private.clone(), subject.name.clone());
-        Granted { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
+        UserPermissions { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
     }
 
     /// Whether a config belongs to a private AI resource.
@@ -257,7 +250,7 @@ fn fingerprint(user: Option<&Arc<User>>) -> Fingerprint {
 
 /// The permissions of one user. Invalid once the table has a newer epoch.
 #[derive(Debug, Clone)]
-pub struct Granted {
+pub struct UserPermissions {
     epoch: u64,
     is_administrator: bool,
     rows: Box<[Arc<Vec<Permission>>]>,
@@ -265,16 +258,13 @@ pub struct Granted {
     user: Box<str>,
 }
 
-impl Granted {
+impl UserPermissions {
     /// The epoch of the table it was derived from.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// Like [`Identities::decide`], without look-ups.
-    ///
-    /// # Errors
-    /// [`Denial::Forbidden`].
     pub fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         decide(
             self.is_administrator,
@@ -286,10 +276,10 @@ impl Granted {
     }
 
     /// The permissions that may cover something in this namespace, as they were stored.
-    pub fn within(&self, namespace: &str) -> impl Iterator<Item = (&str, PermissionAction)> {
+    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&str, PermissionAction)> {
         let rows = self.rows.iter().flat_map(|rows| rows.iter());
-        let reaches = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
-        rows.filter(reaches).map(|row| (row.pattern.stored(), row.action))
+        let may_cover = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
+        rows.filter(may_cover).map(|row| (row.pattern.stored(), row.action))
     }
 
     /// Whether the user has all permissions.
@@ -304,7 +294,8 @@ impl Granted {
 
     /// Whether the user may have this permission for something in this namespace.
     pub fn may_act_in(&self, action: Action, namespace: &str) -> bool {
-        self.is_administrator || self.within(namespace).any(|(_, granted)| granted.includes(action))
+        self.is_administrator
+            || self.in_namespace(namespace).any(|(_, granted)| granted.includes(action))
     }
 }
 
@@ -331,9 +322,9 @@ fn decide<'a>(
 
 /// The table that all cores read. Written by the Raft core.
 #[derive(Debug, Default)]
-pub struct Shared(ArcSwap<Identities>);
+pub struct SharedIdentities(ArcSwap<Identities>);
 
-impl Shared {
+impl SharedIdentities {
     /// The current table. Must be dropped within the turn.
     pub fn load(&self) -> Guard<Arc<Identities>> {
         self.0.load()

@@ -1,6 +1,7 @@
-//! The configs and services of private AI resources, which no permission opens to other users.
+//! The configs and services of private AI resources, which other users cannot access with any
+//! permission.
 
-use super::resource::{Kind, Resource};
+use super::resource::{Resource, ResourceKind};
 use crate::key::{ConfigName, PUBLIC};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ impl DataIds {
 /// Configs or services of one group that belong to a private resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
-    pub kind: Kind,
+    pub kind: ResourceKind,
     pub group: Arc<str>,
     pub data_ids: DataIds,
     /// Empty if the resource has no owner.
@@ -71,7 +72,7 @@ impl PrivateConfigs {
     pub(super) fn contains(&self, name: ConfigName<'_>) -> bool {
         let claims = self.0.get(name.namespace).and_then(|claims| claims.get(name.group));
         let covers =
-            |it: &Arc<Claim>| it.kind == Kind::Config && it.data_ids.contains(name.data_id);
+            |it: &Arc<Claim>| it.kind == ResourceKind::Config && it.data_ids.contains(name.data_id);
         claims.is_some_and(|claims| claims.iter().any(covers))
     }
 
@@ -80,9 +81,9 @@ impl PrivateConfigs {
     }
 }
 
-fn hides(claims: &Claims, (kind, group, name): (Kind, &str, &str), user: &str) -> bool {
+fn hides(claims: &Claims, (kind, group, name): (ResourceKind, &str, &str), user: &str) -> bool {
     // The service names of a group are paged by position, so they cannot be filtered.
-    let is_list = kind == Kind::Naming && (name.is_empty() || name.contains('*'));
+    let is_list = kind == ResourceKind::Naming && (name.is_empty() || name.contains('*'));
     let is_foreign = |claim: &Arc<Claim>| {
         claim.kind == kind && *claim.owner != *user && (is_list || claim.data_ids.contains(name))
     };
@@ -98,7 +99,7 @@ pub struct HiddenConfigs {
 
 impl HiddenConfigs {
     pub fn contains(&self, group: &str, data_id: &str) -> bool {
-        hides(&self.claims, (Kind::Config, group, data_id), &self.user)
+        hides(&self.claims, (ResourceKind::Config, group, data_id), &self.user)
     }
 
     /// Whether any config of the group may be hidden.

@@ -1,6 +1,6 @@
 //! The resources that the members of gRPC requests name (`grpc-protocol.md` 9.1).
 
-use super::resource::{Action, Kind, Resource};
+use super::resource::{Action, Resource, ResourceKind};
 use nacre_proto::text::Text;
 
 /// Separates the parts of a fuzzy watch's pattern.
@@ -14,7 +14,7 @@ pub(crate) fn naming<'a>(
     service: &'a Option<Text<'_>>,
 ) -> Option<(Action, Resource<'a>)> {
     let (namespace, group, name) = (text(namespace), text(group), text(service));
-    Some((action, Resource::Item { namespace, group, kind: Kind::Naming, name }))
+    Some((action, Resource::Item { namespace, group, kind: ResourceKind::Naming, name }))
 }
 
 /// The permission for a config.
@@ -33,12 +33,12 @@ pub(crate) fn config_resource<'a>(
     data_id: &'a Option<Text<'_>>,
 ) -> Resource<'a> {
     let (namespace, group, name) = (text(tenant), text(group), text(data_id));
-    Resource::Item { namespace, group, kind: Kind::Config, name }
+    Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
 /// Everything that the pattern `namespace>>group>>name` can match. A part with a star counts as
 /// all.
-pub(crate) fn watched(pattern: &str, kind: Kind) -> Resource<'_> {
+pub(crate) fn watched(pattern: &str, kind: ResourceKind) -> Resource<'_> {
     let mut parts = pattern.splitn(3, PATTERN_SEPARATOR);
     let mut part = || parts.next().unwrap_or_default();
     let (namespace, group, name) = (part(), exact(part()), exact(part()));

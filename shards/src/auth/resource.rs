@@ -10,20 +10,20 @@ pub enum Action {
 
 /// The module of a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum ResourceKind {
     Config,
     Naming,
     Ai,
     Lock,
 }
 
-impl Kind {
+impl ResourceKind {
     const fn text(self) -> &'static str {
         match self {
-            Kind::Config => "config",
-            Kind::Naming => "naming",
-            Kind::Ai => "ai",
-            Kind::Lock => "lock",
+            ResourceKind::Config => "config",
+            ResourceKind::Naming => "naming",
+            ResourceKind::Ai => "ai",
+            ResourceKind::Lock => "lock",
         }
     }
 }
@@ -32,7 +32,7 @@ impl Kind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// `<namespace>:<group>:<kind>/<name>`.
-    Item { namespace: &'a str, group: &'a str, kind: Kind, name: &'a str },
+    Item { namespace: &'a str, group: &'a str, kind: ResourceKind, name: &'a str },
     /// An endpoint that names its resource itself, such as `console/users` or `/v1/cs/ops`.
     Named(&'a str),
 }
@@ -83,15 +83,19 @@ impl Pattern {
     /// texts; at worst, the time grows with the product of the two lengths.
     pub fn covers(&self, resource: &Resource<'_>) -> bool {
         match *resource {
-            Resource::Named(name) => glob(self.text.as_bytes(), &Text::new(&[name])),
+            Resource::Named(name) => glob(self.text.as_bytes(), &Segments::new(&[name])),
             Resource::Item { namespace, group, kind, name } => {
-                let namespace = or(namespace, PUBLIC);
-                let (group, kind, name) = (or(group, ALL), kind.text(), or(name, ALL));
+                let namespace = or_if_blank(namespace, PUBLIC);
+                let (group, kind, name) =
+                    (or_if_blank(group, ALL), kind.text(), or_if_blank(name, ALL));
                 match self.colons {
                     Some(at) => self.covers_parts(at, [namespace, group, kind, name]),
                     None => {
                         let parts = [namespace, ":", group, ":", kind, "/", name];
-                        glob(self.text.as_bytes(), &Text { parts: &parts, guarded: [0, 2] })
+                        glob(
+                            self.text.as_bytes(),
+                            &Segments { parts: &parts, escaped_parts: [0, 2] },
+                        )
                     }
                 }
             }
@@ -100,13 +104,13 @@ impl Pattern {
 
     /// Whether it may cover anything in this namespace.
     pub fn may_cover_namespace(&self, namespace: &str) -> bool {
-        let (pattern, parts) = (self.text.as_bytes(), [or(namespace, PUBLIC), ":"]);
+        let (pattern, parts) = (self.text.as_bytes(), [or_if_blank(namespace, PUBLIC), ":"]);
         match self.colons {
-            Some((first, _)) => glob(&pattern[..first], &Text::new(&parts[..1])),
+            Some((first, _)) => glob(&pattern[..first], &Segments::new(&parts[..1])),
             // There may be a resource in the namespace if any prefix of the pattern matches the
             // namespace and its colon; the rest of the pattern matches the other parts.
             None => {
-                let before = Text { parts: &parts, guarded: [0, usize::MAX] };
+                let before = Segments { parts: &parts, escaped_parts: [0, usize::MAX] };
                 (0..=pattern.len()).any(|end| glob(&pattern[..end], &before))
             }
         }
@@ -115,40 +119,40 @@ impl Pattern {
     fn covers_parts(&self, (first, second): (usize, usize), parts: [&str; 4]) -> bool {
         let [namespace, group, kind, name] = parts;
         let pattern = self.text.as_bytes();
-        glob(&pattern[..first], &Text::new(&[namespace]))
-            && glob(&pattern[first + 1..second], &Text::new(&[group]))
-            && glob(&pattern[second + 1..], &Text::new(&[kind, "/", name]))
+        glob(&pattern[..first], &Segments::new(&[namespace]))
+            && glob(&pattern[first + 1..second], &Segments::new(&[group]))
+            && glob(&pattern[second + 1..], &Segments::new(&[kind, "/", name]))
     }
 }
 
-fn or<'a>(text: &'a str, blank: &'a str) -> &'a str {
+fn or_if_blank<'a>(text: &'a str, default: &'a str) -> &'a str {
     // Fast path: a text that begins with a visible character is not blank.
     if text.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
         return text;
     }
-    if text.trim().is_empty() { blank } else { text }
+    if text.trim().is_empty() { default } else { text }
 }
 
 /// A text in parts, compared as one text without joining them.
-struct Text<'a> {
+struct Segments<'a> {
     parts: &'a [&'a str],
     /// Indexes of parts whose colons do not count as separators. An index beyond the parts has no
     /// effect.
-    guarded: [usize; 2],
+    escaped_parts: [usize; 2],
 }
 
 /// Replaces a colon that is not a separator. No permission can contain it, but a star matches it.
 const ESCAPED_COLON: u8 = 0;
 
-impl<'a> Text<'a> {
+impl<'a> Segments<'a> {
     fn new(parts: &'a [&'a str]) -> Self {
-        Self { parts, guarded: [usize::MAX; 2] }
+        Self { parts, escaped_parts: [usize::MAX; 2] }
     }
 
     fn at(&self, mut index: usize) -> Option<u8> {
         for (number, part) in self.parts.iter().enumerate() {
             match part.as_bytes().get(index) {
-                Some(b':') if self.guarded.contains(&number) => return Some(ESCAPED_COLON),
+                Some(b':') if self.escaped_parts.contains(&number) => return Some(ESCAPED_COLON),
                 Some(byte) => return Some(*byte),
                 None => index -= part.len(),
             }
@@ -158,7 +162,7 @@ impl<'a> Text<'a> {
 }
 
 /// Whether the pattern matches the whole text. `*` matches any sequence of bytes.
-fn glob(pattern: &[u8], text: &Text<'_>) -> bool {
+fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
     if pattern == ALL.as_bytes() {
         return true;
     }
@@ -172,14 +176,14 @@ fn glob(pattern: &[u8], text: &Text<'_>) -> bool {
                 at += 1;
                 retry = Some((at, reached));
             }
-            Some(wanted) if *wanted == byte => {
+            Some(expected) if *expected == byte => {
                 at += 1;
                 reached += 1;
             }
             _ => match &mut retry {
-                Some((after, taken)) => {
-                    *taken += 1;
-                    (at, reached) = (*after, *taken);
+                Some((after, matched)) => {
+                    *matched += 1;
+                    (at, reached) = (*after, *matched);
                 }
                 None => return false,
             },
@@ -195,25 +199,25 @@ fn glob(pattern: &[u8], text: &Text<'_>) -> bool {
 /// A service as a resource of permissions.
 pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());
-    Resource::Item { namespace, group, kind: Kind::Naming, name }
+    Resource::Item { namespace, group, kind: ResourceKind::Naming, name }
 }
 
 /// A lock as a resource of permissions. Locks have no namespace or group, so they count as part of
 /// the default ones.
 pub fn for_lock(name: &str) -> Resource<'_> {
-    Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: Kind::Lock, name }
+    Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: ResourceKind::Lock, name }
 }
 
 /// An entry of the AI registry as a resource of permissions.
 pub fn for_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
-    Resource::Item { namespace, group: DEFAULT_GROUP, kind: Kind::Ai, name }
+    Resource::Item { namespace, group: DEFAULT_GROUP, kind: ResourceKind::Ai, name }
 }
 
 /// A config as a resource of permissions.
 pub fn for_config(key: &ConfigKey) -> Resource<'_> {
     let config = key.name();
     let (namespace, group, name) = (config.namespace, config.group, config.data_id);
-    Resource::Item { namespace, group, kind: Kind::Config, name }
+    Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
 #[cfg(test)]

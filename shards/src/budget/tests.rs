@@ -1,6 +1,6 @@
 use super::quota::{Quota, Quotas};
 use super::usage::{Amount, Ledger};
-use super::{Budget, Rejection};
+use super::{Budget, BudgetRejection};
 
 const MIB: usize = 1 << 20;
 
@@ -10,7 +10,7 @@ fn budget(quotas: Quotas) -> (Budget, Ledger) {
     (budget, ledger)
 }
 
-fn check(budget: &Budget, namespace: &str, growth: Amount) -> Result<(), Rejection> {
+fn check(budget: &Budget, namespace: &str, growth: Amount) -> Result<(), BudgetRejection> {
     budget.check_growth(namespace, growth, Default::default())
 }
 
@@ -22,15 +22,15 @@ fn instances(instances: i64) -> Amount {
 fn a_large_namespace_leaves_a_reserve_for_small_ones() {
     let (budget, mut ledger) = budget(Quotas::default());
     ledger.add("large", Amount::stored(50 * MIB));
-    assert_eq!(check(&budget, "large", Amount::stored(1)), Err(Rejection::Memory));
+    assert_eq!(check(&budget, "large", Amount::stored(1)), Err(BudgetRejection::Memory));
     assert_eq!(check(&budget, "large", -Amount::stored(1)), Ok(()));
     assert_eq!(check(&budget, "large", instances(1)), Ok(()), "configs do not block instances");
     assert_eq!(check(&budget, "small", Amount::stored(MIB)), Ok(()));
-    assert_eq!(check(&budget, "small", Amount::stored(4 * MIB)), Err(Rejection::Memory));
+    assert_eq!(check(&budget, "small", Amount::stored(4 * MIB)), Err(BudgetRejection::Memory));
     assert_eq!(budget.check_global_growth(1), Ok(()));
     ledger.add("others", Amount::stored(10 * MIB));
-    assert_eq!(check(&budget, "small", Amount::stored(1)), Err(Rejection::Memory));
-    assert_eq!(budget.check_global_growth(1), Err(Rejection::Memory));
+    assert_eq!(check(&budget, "small", Amount::stored(1)), Err(BudgetRejection::Memory));
+    assert_eq!(budget.check_global_growth(1), Err(BudgetRejection::Memory));
     drop(ledger);
     assert_eq!((budget.used(), budget.usage().get("large")), (0, Amount::default()));
 }
@@ -40,12 +40,12 @@ fn the_smallest_member_and_sockets_reduce_the_capacity() {
     let (budget, _) = budget(Quotas::default());
     assert_eq!(budget.state_limit(), 50 * MIB as u64);
     budget.set_peer_limit(Some(25 * MIB as u64));
-    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(Rejection::Memory));
+    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
     assert!(budget.can_buffer(70 * MIB as u64) && !budget.can_apply(20 * MIB as u64));
     budget.set_peer_limit(None);
     assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Ok(()));
     budget.set_overhead(0, 20_000);
-    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(Rejection::Memory));
+    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_member_with_much_overhead_advertises_a_lower_limit() {
 }
 
 #[test]
-fn when_memory_is_low_a_namespace_with_many_watches_adds_none() {
+fn low_memory_rejects_watches_in_large_namespace() {
     thread_local!(static HEAP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) });
     let budget = Budget::new(100 * MIB as u64, || HEAP.get(), Quotas::default());
     let mut ledger = Ledger::new(budget.usage().clone());
@@ -68,7 +68,7 @@ fn when_memory_is_low_a_namespace_with_many_watches_adds_none() {
     assert_eq!(budget.admit_watches_in(["large"]), Ok(()));
     HEAP.set(51 * MIB as u64);
     assert_eq!(budget.admit_watches_in(["small", "small", "new"]), Ok(()));
-    assert_eq!(budget.admit_watches_in(["small", "large"]), Err(Rejection::Memory));
+    assert_eq!(budget.admit_watches_in(["small", "large"]), Err(BudgetRejection::Memory));
 }
 
 #[test]
@@ -79,9 +79,12 @@ fn a_quota_covers_all_ledgers_and_pending_growth() {
     first.add("n", instances(1));
     second.add("n", instances(1));
     assert_eq!(check(&budget, "n", instances(1)), Ok(()));
-    assert_eq!(check(&budget, "n", instances(2)), Err(Rejection::InstanceQuota));
+    assert_eq!(check(&budget, "n", instances(2)), Err(BudgetRejection::InstanceQuota));
     let pending = (instances(1), 0);
-    assert_eq!(budget.check_growth("n", instances(1), pending), Err(Rejection::InstanceQuota));
+    assert_eq!(
+        budget.check_growth("n", instances(1), pending),
+        Err(BudgetRejection::InstanceQuota)
+    );
     assert_eq!(check(&budget, "other", instances(3)), Ok(()));
     assert_eq!(check(&budget, "free", instances(100)), Ok(()));
     second.add("n", instances(-1));

@@ -37,12 +37,10 @@ pub struct Amount {
 }
 
 impl Amount {
-    /// Stored bytes only.
     pub fn stored(bytes: usize) -> Self {
         Self { stored_bytes: bytes as i64, ..Self::default() }
     }
 
-    /// Watches only.
     pub fn watches(watches: i64) -> Self {
         Self { watches, ..Self::default() }
     }
@@ -144,7 +142,7 @@ impl Usage {
         &self.buckets[slot_of(namespace) as usize % BUCKETS]
     }
 
-    fn open(&self, namespace: &str) -> Arc<Account> {
+    fn open_account(&self, namespace: &str) -> Arc<Account> {
         let account = Arc::new(Account { namespace: namespace.into(), fields: Default::default() });
         self.bucket(namespace).rcu(|accounts| {
             let open = accounts.iter().filter(|account| account.strong_count() > 0).cloned();
@@ -180,7 +178,7 @@ impl Ledger {
         let account = match self.accounts.get(namespace) {
             Some(account) => account,
             None => {
-                let account = self.usage.open(namespace);
+                let account = self.usage.open_account(namespace);
                 self.accounts.entry(account.namespace.clone()).or_insert(account)
             }
         };

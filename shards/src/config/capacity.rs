@@ -11,7 +11,7 @@ pub enum Scope {
 
 /// The numbers of a quota. 0 stands for the default of the settings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Sizes {
+pub struct CapacityLimits {
     /// Number of configs.
     pub quota: u32,
     /// Bytes of one content.
@@ -22,7 +22,7 @@ pub struct Sizes {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Capacity {
-    pub sizes: Sizes,
+    pub sizes: CapacityLimits,
     /// Unix milliseconds.
     pub created_ms: u64,
     pub modified_ms: u64,

@@ -73,7 +73,6 @@ pub fn is_encoded_group(group: &[u8]) -> bool {
     ENCODED_GROUPS.iter().any(|prefix| group.starts_with(prefix.as_bytes()))
 }
 
-/// Whether the configs of a group are internal.
 pub fn is_internal_group(group: &str) -> bool {
     INTERNAL_GROUPS.contains(&group)
 }

@@ -95,7 +95,6 @@ impl PackedDetails {
         (text(), text())
     }
 
-    /// Decodes all fields.
     pub fn get(&self) -> Details<'_> {
         Details::read(&mut Reader::new(&self.0)).expect("only what was written is kept")
     }
@@ -107,7 +106,7 @@ mod tests {
 
     #[test]
     fn unknown_type_defaults_to_text() {
-        for (given, stored) in [
+        for (requested, stored) in [
             (None, "text"),
             (Some(""), "text"),
             (Some("yaml"), "yaml"),
@@ -115,7 +114,7 @@ mod tests {
             (Some("ini"), "text"),
             (Some("unset"), "unset"),
         ] {
-            assert_eq!(config_type(given), stored);
+            assert_eq!(config_type(requested), stored);
         }
     }
 

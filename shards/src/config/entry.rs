@@ -54,7 +54,6 @@ struct GrayFields {
     tag: Option<String>,
 }
 
-/// A gray variant.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Gray {
     pub name: Box<str>,
@@ -86,7 +85,7 @@ impl Variant {
     pub fn new(draft: &VariantDraft<'_>, rule: Option<Rule<'_>>) -> Self {
         let mut escaped = Vec::with_capacity(draft.content.len());
         json::write_escaped(&mut escaped, draft.content);
-        let marks = |rule: Rule<'_>| {
+        let gray_fields = |rule: Rule<'_>| {
             let tag = (rule.kind == RuleKind::Tag).then(|| url_encode(rule.expression));
             Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag })
         };
@@ -98,7 +97,7 @@ impl Variant {
             created_ms: draft.created_ms,
             modified_ms: draft.modified_ms,
             details: PackedDetails::new(&draft.details),
-            gray_fields: rule.map(marks),
+            gray_fields: rule.map(gray_fields),
         }
     }
 
@@ -107,7 +106,7 @@ impl Variant {
     /// less than the system calls of a query.
     pub fn after_content(&self) -> Vec<u8> {
         let (config_type, data_key) = self.details.response_fields();
-        let tag = self.gray_fields.as_ref().and_then(|marks| marks.tag.as_deref());
+        let tag = self.gray_fields.as_ref().and_then(|fields| fields.tag.as_deref());
         let strings_len = data_key.len() + config_type.len();
         let capacity = AFTER_CONTENT_BYTES + strings_len + tag.map_or(0, |tag| tag.len() + 10);
         let mut out = Vec::with_capacity(capacity);
@@ -124,7 +123,7 @@ impl Variant {
         out.extend_from_slice(b"\",\"lastModified\":");
         json::write_u64(&mut out, self.modified_ms);
         out.extend_from_slice(b",\"beta\":");
-        json::write_bool(&mut out, self.gray_fields.as_ref().is_some_and(|marks| marks.is_beta));
+        json::write_bool(&mut out, self.gray_fields.as_ref().is_some_and(|fields| fields.is_beta));
         if let Some(tag) = tag {
             out.extend_from_slice(b",\"tag\":");
             json::write_string(&mut out, tag);
@@ -135,7 +134,7 @@ impl Variant {
 
     /// The content as published.
     pub fn content(&self) -> Cow<'_, str> {
-        json::unescaped(std::str::from_utf8(&self.escaped).expect("written from text"))
+        json::unescape(std::str::from_utf8(&self.escaped).expect("written from text"))
     }
 
     pub fn details(&self) -> Details<'_> {
@@ -172,7 +171,6 @@ impl Entry {
         self.gray_for(labels).map(|gray| &gray.variant).or(self.formal.as_ref())
     }
 
-    /// The gray variant with this name.
     pub fn gray(&self, name: &str) -> Option<&Gray> {
         self.grays.iter().find(|gray| *gray.name == *name)
     }

@@ -69,9 +69,6 @@ impl RuleKind {
     }
 
     /// Checks the syntax of an expression.
-    ///
-    /// # Errors
-    /// It is an invalid label expression. Beta and tag rules accept any text.
     pub fn validate(self, expression: &str) -> Result<(), ExpressionError> {
         match self {
             RuleKind::Beta | RuleKind::Tag => Ok(()),

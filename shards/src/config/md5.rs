@@ -26,7 +26,6 @@ impl Md5 {
         hex
     }
 
-    /// [`Md5::hex`] as a string.
     pub fn to_hex(self) -> String {
         hex::encode(self.0)
     }

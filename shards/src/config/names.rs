@@ -22,7 +22,7 @@ const BLOCK_ITEMS: usize = 192;
 const BLOCK_ITEMS_MIN: usize = 64;
 
 /// Separates the parts of a packed name. Sorts before every character, and no name contains it
-/// ([`ConfigName::fits`]).
+/// ([`ConfigName::is_valid`]).
 const SEPARATOR: u8 = 0;
 
 /// Appended to a prefix, sorts after all strings with that prefix: UTF-8 never contains this byte.
@@ -43,7 +43,6 @@ struct Block {
     before: usize,
 }
 
-/// The sort order of names.
 fn order(one: ConfigName<'_>, other: ConfigName<'_>) -> Ordering {
     let namespaces = one.namespace.cmp(other.namespace);
     namespaces.then_with(|| one.group.cmp(other.group)).then_with(|| one.data_id.cmp(other.data_id))
@@ -73,7 +72,6 @@ impl Names {
         self.blocks.is_empty()
     }
 
-    /// The name at an index.
     pub fn get(&self, at: usize) -> Option<ConfigKey> {
         self.scan(at).step().map(Name::key)
     }
@@ -111,7 +109,6 @@ impl Names {
         start..self.position(&text)
     }
 
-    /// The range of the names in a namespace.
     pub fn namespace_range(&self, namespace: &str) -> Range<usize> {
         self.prefix_range(&[namespace, ""])
     }
@@ -121,7 +118,6 @@ impl Names {
         self.prefix_range(&[namespace, prefix])
     }
 
-    /// The range of the names in a group.
     pub fn group_range(&self, namespace: &str, group: &str) -> Range<usize> {
         self.prefix_range(&[namespace, group, ""])
     }
@@ -133,14 +129,14 @@ impl Names {
 
     /// Inserts (`true`) and removes (`false`) names; of several changes of one name the last
     /// counts. Each affected block takes some microseconds, however many of its names change.
-    pub fn change(&mut self, mut changes: Vec<(ConfigKey, bool)>) {
+    pub fn apply_changes(&mut self, mut changes: Vec<(ConfigKey, bool)>) {
         changes.sort_by(|(one, _), (other, _)| order(one.name(), other.name()));
         let mut changes = &changes[..];
         let mut old = std::mem::take(&mut self.blocks).into_iter();
-        let mut writer = Writer::default();
+        let mut writer = BlockWriter::default();
         let mut text = Vec::new();
-        while !changes.is_empty() || (writer.is_open() && !old.as_slice().is_empty()) {
-            if let (Some((key, _)), false) = (changes.first(), writer.is_open()) {
+        while !changes.is_empty() || (writer.has_pending() && !old.as_slice().is_empty()) {
+            if let (Some((key, _)), false) = (changes.first(), writer.has_pending()) {
                 join_name(&mut text, key.name());
                 let is_before = |block: &Block| block.names.first() <= &text[..];
                 let untouched = old.as_slice().partition_point(is_before).saturating_sub(1);
@@ -164,17 +160,17 @@ impl Names {
 
 /// Writes blocks one after the other.
 #[derive(Debug, Default)]
-struct Writer {
+struct BlockWriter {
     blocks: Vec<Block>,
     open: Packer,
     /// Number of names after which the block is closed.
     items: usize,
 }
 
-impl Writer {
+impl BlockWriter {
     /// Whether there are pending names, too few for a block of their own, that go into the next
     /// block.
-    fn is_open(&self) -> bool {
+    fn has_pending(&self) -> bool {
         self.open.items() > 0
     }
 
@@ -226,7 +222,7 @@ impl Writer {
 
     /// Returns all blocks, with those of `rest` at the end.
     fn finish(mut self, rest: impl Iterator<Item = Block>) -> Vec<Block> {
-        if self.is_open() {
+        if self.has_pending() {
             self.close();
         }
         self.blocks.extend(rest);

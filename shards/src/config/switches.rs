@@ -18,7 +18,7 @@ const BYTES_MAX: usize = 4_096;
 
 /// The switches for long polls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Switches {
+pub struct PollSwitches {
     /// `fixedDelayTime`: how long before the client's timeout a poll completes, ms.
     pub early_ms: i64,
     /// `MIN_LONG_POOLING_TIMEOUT`: minimal hold time of a poll, ms.
@@ -27,13 +27,13 @@ pub struct Switches {
     pub fixed_ms: Option<i64>,
 }
 
-impl Default for Switches {
+impl Default for PollSwitches {
     fn default() -> Self {
         Self { early_ms: 500, hold_ms_min: 10_000, fixed_ms: None }
     }
 }
 
-impl Switches {
+impl PollSwitches {
     /// The current switches, on any core. Costs one table lookup if the config does not exist.
     pub fn load(tables: &Tables) -> Self {
         let slot = tables.slot(SWITCHES.slot());
@@ -69,8 +69,8 @@ mod tests {
 
     #[test]
     fn valid_lines_apply_and_malformed_ones_are_ignored() {
-        let of = |text: &str| hold_ms(30_000, Switches::parse(text));
-        for (text, held) in [
+        let hold_time = |text: &str| hold_ms(30_000, PollSwitches::parse(text));
+        for (text, expected) in [
             ("", 29_500),
             ("fixedDelayTime=1000", 29_000),
             ("# a note\n FIXED_DELAY_TIME = 0 \nMIN_LONG_POOLING_TIMEOUT=5", 30_000),
@@ -81,8 +81,8 @@ mod tests {
             ("fixedDelayTime=99999999999", 29_500),
             ("MIN_LONG_POOLING_TIMEOUT=-5\nfixedDelayTime=40000", 0),
         ] {
-            assert_eq!(of(text), held, "{text:?}");
+            assert_eq!(hold_time(text), expected, "{text:?}");
         }
-        assert_eq!(Switches::load(&Tables::default()), Switches::default());
+        assert_eq!(PollSwitches::load(&Tables::default()), PollSwitches::default());
     }
 }

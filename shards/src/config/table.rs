@@ -48,7 +48,6 @@ impl<E: AsRef<[Arc<Entry>]>, H: AsRef<[u64]>> Slot<E, H> {
         self.find(name.hash(), name).ok().map(|at| &self.entries()[at])
     }
 
-    /// All entries of the slot.
     pub fn entries(&self) -> &[Arc<Entry>] {
         self.entries.as_ref()
     }
@@ -77,7 +76,7 @@ pub struct Tables {
     lock_counter: AtomicU64,
     capacities: ArcSwap<Capacities>,
     budget: Arc<Budget>,
-    identities: auth::Shared,
+    identities: auth::SharedIdentities,
     switches: switches::SharedSwitches,
     services: ServiceTables,
     namespace_revisions: Arc<NamespaceRevisions>,
@@ -103,7 +102,7 @@ impl Tables {
             lock_counter: AtomicU64::new(0),
             capacities: ArcSwap::default(),
             budget,
-            identities: auth::Shared::default(),
+            identities: auth::SharedIdentities::default(),
             switches: switches::SharedSwitches::default(),
             services: ServiceTables::default(),
             namespace_revisions: Arc::default(),
@@ -111,7 +110,6 @@ impl Tables {
         }
     }
 
-    /// Sets `nacos.functionMode`.
     pub fn with_function_mode(self, mode: FunctionMode) -> Self {
         Self { modules: Modules::new(mode), ..self }
     }
@@ -203,7 +201,7 @@ impl Tables {
     }
 
     /// Users, roles and permissions, replicated by the same log.
-    pub fn identities(&self) -> &auth::Shared {
+    pub fn identities(&self) -> &auth::SharedIdentities {
         &self.identities
     }
 
@@ -255,7 +253,7 @@ impl NamesWriter {
         if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;
         }
-        self.names.change(std::mem::take(&mut self.changes));
+        self.names.apply_changes(std::mem::take(&mut self.changes));
         published.store(Arc::new(self.names.clone()));
     }
 }

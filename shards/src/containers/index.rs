@@ -50,7 +50,6 @@ impl Index {
         Self { table: HashTable::new(), removed: 0, hasher }
     }
 
-    /// The hasher for keys.
     pub fn hasher(&self) -> &RandomState {
         &self.hasher
     }
@@ -137,25 +136,25 @@ mod tests {
     #[test]
     fn churn_does_not_grow_the_table() {
         let swings = [(900, 1_500, 1_792), (9_000, 12_500, 14_336), (12_000, 12_500, 14_336)];
-        for (least, most, room) in swings {
+        for (min, max, capacity_max) in swings {
             let mut index = index();
             let (mut first, mut next) = (0, 0);
             for _ in 0..200 {
-                while next - first < most {
+                while next - first < max {
                     assert_eq!(find(&index, next), None);
                     index.insert(&key(next), next);
                     next += 1;
                 }
                 assert_eq!(find(&index, first), Some(first));
                 let capacity = index.table.capacity();
-                assert!(capacity <= room, "{capacity} for {most}");
-                while next - first > least {
+                assert!(capacity <= capacity_max, "{capacity} for {max}");
+                while next - first > min {
                     index.remove(&key(first), first);
                     assert_eq!(find(&index, first), None);
                     first += 1;
                 }
             }
-            assert_eq!(index.len() as u32, least);
+            assert_eq!(index.len() as u32, min);
             assert!((first..next).all(|number| find(&index, number) == Some(number)));
         }
     }

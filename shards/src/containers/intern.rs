@@ -51,7 +51,6 @@ impl<T: Hash + Eq> Interner<T> {
         self.records.iter().map(|(_, (value, _))| value)
     }
 
-    /// Number of distinct values.
     pub fn len(&self) -> usize {
         self.records.len()
     }

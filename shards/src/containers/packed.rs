@@ -108,10 +108,10 @@ impl Cursor<'_> {
         }
         self.shared = take_varint(&mut self.rest);
         let len = take_varint(&mut self.rest);
-        let (own, after) = self.rest.split_at(len);
+        let (suffix, after) = self.rest.split_at(len);
         self.rest = after;
         self.text.truncate(self.shared);
-        self.text.extend_from_slice(own);
+        self.text.extend_from_slice(suffix);
         true
     }
 
@@ -185,7 +185,7 @@ mod tests {
         #[test]
         fn packed_list_matches_btree_set(
             texts in proptest::collection::btree_set("[ab]{0,20}", 1..60),
-            looked_for in proptest::collection::vec("[abc]{0,21}", 20),
+            probes in proptest::collection::vec("[abc]{0,21}", 20),
         ) {
             let mut packer = Packer::default();
             texts.iter().for_each(|text| packer.push(text.as_bytes()));
@@ -197,7 +197,7 @@ mod tests {
                 all.insert(String::from_utf8(cursor.text().to_vec()).unwrap());
             }
             prop_assert_eq!(Some(packed.first()), texts.first().map(String::as_bytes));
-            for text in looked_for.iter().chain(&texts) {
+            for text in probes.iter().chain(&texts) {
                 let expected = texts.range(..text.clone()).count();
                 prop_assert_eq!(packed.rank(text.as_bytes()), expected, "{}", text);
             }

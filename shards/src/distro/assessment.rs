@@ -1,5 +1,5 @@
 //! One node's assessment of its cluster. Readiness, retention, cleanup, leadership and alerts all
-//! read it, and none of them judges connectivity by itself.
+//! read it, and none of them evaluates connectivity by itself.
 //!
 //! A refused connection and a timeout mean the same here: a firewall can cause either while the
 //! member keeps serving its clients.
@@ -26,7 +26,7 @@ pub enum Inbound {
 
 /// The state of a node's instance lists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Lists {
+pub enum ListState {
     /// The node is not ready, has no leader, or has just lost contact with a member.
     #[default]
     Unknown,
@@ -40,8 +40,8 @@ pub enum Lists {
 
 /// What a node reports to the others about its assessment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Report {
-    pub lists: Lists,
+pub struct AssessmentReport {
+    pub lists: ListState,
     /// The number of other voters that it reaches and that reach it.
     pub links: u16,
     /// The voters that respond to its requests.
@@ -52,11 +52,11 @@ pub struct Report {
 
 /// A voter's response to this node's last probe.
 #[derive(Debug, Clone, Copy)]
-pub struct Response<'a> {
+pub struct ProbeResponse<'a> {
     /// Its startup is over, so it may have clients.
     pub serves: bool,
     /// `None` from releases before 0.2.0.
-    pub report: Option<&'a Report>,
+    pub report: Option<&'a AssessmentReport>,
 }
 
 /// Another voter. Learners are not assessed, because they have no clients.
@@ -64,12 +64,12 @@ pub struct Response<'a> {
 pub struct Voter<'a> {
     pub node: u64,
     pub inbound: Inbound,
-    pub response: Option<Response<'a>>,
+    pub response: Option<ProbeResponse<'a>>,
 }
 
 /// Everything that an assessment is based on.
 #[derive(Debug, Clone, Copy)]
-pub struct Inputs<'a> {
+pub struct AssessmentInputs<'a> {
     pub node: u64,
     /// This node's startup is over.
     pub serves: bool,
@@ -90,7 +90,7 @@ enum Presence {
     Idle,
     /// It is serving, according to itself or a peer, but its instances do not arrive.
     Missing,
-    /// No sign of it. It is dead, or serves clients behind a partition.
+    /// There is no sign of it: it is dead, or serves clients behind a partition.
     Lost,
 }
 
@@ -115,7 +115,7 @@ pub struct Assessment {
     /// This node is the leader, and every voter is serving and synced. Only then does the absence
     /// of an instance justify deleting replicated state.
     pub may_clean_up: bool,
-    pub report: Report,
+    pub report: AssessmentReport,
     timers: Timers,
 }
 
@@ -154,11 +154,11 @@ impl Streak {
 }
 
 impl Voter<'_> {
-    fn report(&self) -> Option<&Report> {
+    fn report(&self) -> Option<&AssessmentReport> {
         self.response?.report
     }
 
-    fn reports(&self, lists: Lists) -> bool {
+    fn reports(&self, lists: ListState) -> bool {
         self.report().is_some_and(|report| report.lists == lists)
     }
 
@@ -181,14 +181,14 @@ impl Voter<'_> {
             _ if reports.any(|report| report.sources.contains(&self.node)) => Presence::Missing,
             Inbound::ShutDown => Presence::Idle,
             // An isolated member sends its clients away, like one that does not respond.
-            Inbound::Disconnected if self.reports(Lists::Isolated) => Presence::Lost,
+            Inbound::Disconnected if self.reports(ListState::Isolated) => Presence::Lost,
             Inbound::Disconnected if self.response.is_some() => Presence::Missing,
             Inbound::Disconnected => Presence::Lost,
         }
     }
 }
 
-impl Inputs<'_> {
+impl AssessmentInputs<'_> {
     fn nodes(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> Vec<u64> {
         self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.node).collect()
     }
@@ -197,7 +197,7 @@ impl Inputs<'_> {
         self.voters.iter().any(|voter| voter.presence(self.voters) == presence)
     }
 
-    fn any_reports(&self, lists: Lists) -> bool {
+    fn any_reports(&self, lists: ListState) -> bool {
         self.voters.iter().any(|voter| voter.reports(lists))
     }
 
@@ -226,17 +226,18 @@ impl Inputs<'_> {
     /// The voter with the most links, if it has more than this node's `links`.
     fn better_leader(&self, links: u16) -> Option<u64> {
         let rank = |voter: &Voter<'_>| {
-            let report = voter.report().filter(|report| report.lists != Lists::Isolated)?;
-            Some((report.links, report.lists == Lists::Complete, voter.node))
+            let report = voter.report().filter(|report| report.lists != ListState::Isolated)?;
+            Some((report.links, report.lists == ListState::Complete, voter.node))
         };
         let (most, _, node) = self.voters.iter().filter_map(rank).max()?;
         (most > links).then_some(node)
     }
 
     fn excluded(&self, is_complete: bool) -> Vec<u64> {
-        let has_complete = is_complete || self.any_reports(Lists::Complete);
-        let lacks_instances =
-            |voter: &Voter<'_>| voter.reports(Lists::Incomplete) || voter.reports(Lists::Isolated);
+        let has_complete = is_complete || self.any_reports(ListState::Complete);
+        let lacks_instances = |voter: &Voter<'_>| {
+            voter.reports(ListState::Incomplete) || voter.reports(ListState::Isolated)
+        };
         // A starting voter counts as idle, so it must not own the instances of HTTP clients.
         self.nodes(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
@@ -254,7 +255,7 @@ impl Inputs<'_> {
     }
 
     fn links(&self) -> u16 {
-        let reaches_back = |report: &Report| report.reaches.contains(&self.node);
+        let reaches_back = |report: &AssessmentReport| report.reaches.contains(&self.node);
         let responses = self.voters.iter().filter_map(|voter| voter.response);
         responses.filter(|response| response.report.is_none_or(reaches_back)).count() as u16
     }
@@ -263,15 +264,15 @@ impl Inputs<'_> {
 impl Assessment {
     /// Whether a quorum may be running that does not learn of the heartbeats that arrive here.
     pub fn hides_heartbeats(&self) -> bool {
-        self.is_in_minority && self.report.lists == Lists::Isolated
+        self.is_in_minority && self.report.lists == ListState::Isolated
     }
 
     /// The assessment at `now_ms`. The previous one only provides how long each condition has held.
-    pub fn next(&self, now_ms: u64, inputs: &Inputs<'_>) -> Self {
+    pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let (has_quorum, is_connected) = (inputs.has_quorum(), inputs.is_connected());
         let missing = inputs.nodes(|voter| presence(voter) == Presence::Missing);
-        let complete = inputs.nodes(|voter| voter.reports(Lists::Complete));
+        let complete = inputs.nodes(|voter| voter.reports(ListState::Complete));
         let (links, is_leader) = (inputs.links(), inputs.leader == Some(inputs.node));
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
         // A node that can see a working quorum must not hold instances forever: the quorum may
@@ -281,28 +282,28 @@ impl Assessment {
         let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
         // A node that has just started has no clients to lose, so it does not wait.
         let has_held = |streak: Option<Streak>, ms| {
-            streak.is_some_and(|of| of.duration_ms() >= ms || !timers.was_complete)
+            streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
         };
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
         let unreachable =
             inputs.nodes(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
         let is_incomplete = has_held(timers.missing, INCOMPLETE_REPORT_MS);
         let lists = match () {
-            () if !is_connected => Lists::Isolated,
-            () if is_incomplete => Lists::Incomplete,
+            () if !is_connected => ListState::Isolated,
+            () if is_incomplete => ListState::Incomplete,
             () if missing.is_empty() && has_quorum && inputs.serves && inputs.is_healthy => {
-                Lists::Complete
+                ListState::Complete
             }
-            () => Lists::Unknown,
+            () => ListState::Unknown,
         };
         // When a partition heals, one node is complete shortly before the others.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_MS);
-        let mut excluded = inputs.excluded(lists == Lists::Complete);
+        let mut excluded = inputs.excluded(lists == ListState::Complete);
         excluded.extend((is_incomplete && is_replaced).then_some(inputs.node));
         let is_source =
             |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
         let may_have_quorum = |voter: &Voter<'_>| match voter.response {
-            Some(_) => voter.reports(Lists::Complete),
+            Some(_) => voter.reports(ListState::Complete),
             None => presence(voter) != Presence::Idle,
         };
         let is_unready = inputs.serves && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
@@ -325,9 +326,9 @@ impl Assessment {
                 timers.better_leader_since_ms.is_some_and(|at| now_ms >= at + LEADER_TRANSFER_MS)
             }),
             may_clean_up: is_leader
-                && lists == Lists::Complete
+                && lists == ListState::Complete
                 && sources.len() == inputs.voters.len(),
-            report: Report {
+            report: AssessmentReport {
                 lists,
                 links,
                 reaches: inputs.nodes(|voter| voter.response.is_some()),
@@ -346,7 +347,7 @@ impl Timers {
     fn next(
         &self,
         now_ms: u64,
-        inputs: &Inputs<'_>,
+        inputs: &AssessmentInputs<'_>,
         is_isolated: bool,
         has_better_leader: bool,
     ) -> Self {
@@ -376,7 +377,7 @@ impl Timers {
             replacement: Streak::next(
                 self.replacement,
                 now_ms,
-                inputs.any_reports(Lists::Complete),
+                inputs.any_reports(ListState::Complete),
             ),
             better_leader_since_ms: since(self.better_leader_since_ms, has_better_leader),
         }

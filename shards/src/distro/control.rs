@@ -173,10 +173,12 @@ mod tests {
             assert!(item::read(&bytes).is_err(), "{control:?}");
             assert_eq!(Control::decode(&bytes.into()), Some(control));
         }
-        let whole = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
+        let complete = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
         let expiry = Expiry { elapsed_ms: 120_000 - 258, ..expiry };
-        assert_eq!(Control::decode(&whole), Some(Control::RetainedExpiry { run, expiry }));
-        assert!((0..whole.len()).all(|length| Control::decode(&whole.slice(..length)).is_none()));
+        assert_eq!(Control::decode(&complete), Some(Control::RetainedExpiry { run, expiry }));
+        assert!(
+            (0..complete.len()).all(|length| Control::decode(&complete.slice(..length)).is_none())
+        );
         assert_eq!(Control::decode(&item::served_revision(1).into()), None);
     }
 }

@@ -23,7 +23,7 @@ pub struct CoreLinks<W> {
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
     orphans: Vec<W>,
-    /// A task may be due a reply.
+    /// A waiting task may have a reply to take.
     is_ready: bool,
     /// Digests are to be sent with the next changes.
     wants_digests: bool,
@@ -53,7 +53,7 @@ struct Outgoing<W> {
     queue: Queue,
     waiter: Option<W>,
     /// The digests of the message in flight.
-    compares: Option<DigestSlots>,
+    compared_slots: Option<DigestSlots>,
     /// The slots that are being sent again, and the position of the next page.
     repair: Option<(Vec<u16>, u32)>,
     repair_rate: RepairRate,
@@ -90,7 +90,7 @@ impl<W> CoreLinks<W> {
             slots,
             queue: Queue::default(),
             waiter: None,
-            compares: None,
+            compared_slots: None,
             repair: None,
             repair_rate: RepairRate::default(),
             is_synced,
@@ -127,10 +127,12 @@ impl<W> CoreLinks<W> {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return self.orphans.push(waiter) };
         self.orphans.extend(outgoing.waiter.replace(waiter));
         let response = response.map(Differences::decode).filter(|response| response.has_compared);
-        let Some((compares, response)) = outgoing.compares.take().zip(response) else { return };
+        let Some((compares, response)) = outgoing.compared_slots.take().zip(response) else {
+            return;
+        };
         let mut slots = response.slots;
         slots.retain(|slot| outgoing.slots.contains(*slot));
-        let report = LinkReport::Compared { link, differ: slots.len() };
+        let report = LinkReport::Compared { link, mismatched: slots.len() };
         self.reports.insert(ReportKey::Outgoing(link), report);
         outgoing.is_synced |= slots.is_empty();
         // A client that has left a stopping node may have removed what that node still publishes.
@@ -199,7 +201,7 @@ impl<W> CoreLinks<W> {
             if let Some(message) = outgoing.queue.next()
                 && let Some(waiter) = outgoing.waiter.take()
             {
-                outgoing.compares = message.compares;
+                outgoing.compared_slots = message.compared_slots;
                 reply(waiter, LinkReply::Send(message.bytes));
             }
         }
@@ -221,7 +223,7 @@ impl<W> CoreLinks<W> {
     }
 
     /// Records the items that have arrived on a connection.
-    pub fn received(&mut self, connection: u64, items: &Items) {
+    pub fn on_received(&mut self, connection: u64, items: &Items) {
         if let Some(link) = self.incoming.get_mut(&connection) {
             let heads = items.iter().filter(|(_, item)| item::is_full_slot(item));
             link.repaired.extend(heads.map(|(slot, _)| *slot));
@@ -229,16 +231,15 @@ impl<W> CoreLinks<W> {
     }
 
     /// Reports the slots that differ from the digests of a connection, and have yet to arrive.
-    pub fn verified(&mut self, connection: u64, mut differ: Vec<u16>) {
+    pub fn on_verified(&mut self, connection: u64, mut differ: Vec<u16>) {
         if let Some(link) = self.incoming.get(&connection) {
             differ.retain(|slot| !link.repaired.contains(slot));
-            let report = LinkReport::Verified { connection, differ };
+            let report = LinkReport::Verified { connection, mismatched: differ };
             self.reports.insert(ReportKey::Incoming(link.peer, link.slots), report);
         }
     }
 
-    /// Removes an incoming link.
-    pub fn end(&mut self, connection: u64) {
+    pub fn close_incoming(&mut self, connection: u64) {
         if let Some(Incoming { peer, slots, .. }) = self.incoming.remove(&connection) {
             self.reports.insert(ReportKey::Incoming(peer, slots), LinkReport::Ended { connection });
         }

@@ -19,7 +19,6 @@ impl SlotDigests {
         Self { first, digests: vec![0; count] }
     }
 
-    /// Adds a publication.
     pub fn add(&mut self, service: &ServiceKey, client: Origin, version: u32) {
         let (slot, hash) = fingerprint(service, client, version);
         self.change(slot, |digest| digest.wrapping_add(hash));
@@ -75,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_contents_have_equal_digests_in_any_order_and_on_any_number_of_cores() {
+    fn digests_do_not_depend_on_order_or_core_count() {
         let client = |slot: u32| Origin { core: 0, slot, generation: 1 };
         let service = |n: u32| ServiceKey::from_valid("public", "g", &format!("s{n}"));
         let one = CoreMap { cores: 1 };

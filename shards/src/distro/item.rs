@@ -152,7 +152,6 @@ pub fn full_slot(items: u32) -> Vec<u8> {
     writer.finish()
 }
 
-/// Whether the item was encoded by [`full_slot`].
 pub fn is_full_slot(item: &[u8]) -> bool {
     item.first() == Some(&FULL_SLOT)
 }
@@ -195,9 +194,6 @@ fn put_name(writer: &mut Writer, service: &ServiceKey) {
 }
 
 /// Decodes an item.
-///
-/// # Errors
-/// The item is truncated or malformed.
 pub fn read(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
@@ -228,7 +224,8 @@ pub fn read(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     }
     if kind == ENDED {
         let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
-        let end = Registration::read(reader.u64()?).ok_or("a registration without a time")?;
+        let end =
+            Registration::from_number(reader.u64()?).ok_or("a registration without a time")?;
         reader.finish()?;
         return Ok(ReplicatedChange::Ended { service, ip, port, end });
     }
@@ -325,15 +322,15 @@ mod tests {
             Ok(ReplicatedChange::Released { service: short, ip: "a".into(), port: 80 })
         );
         let end = Registration::new(1, "10.0.0.1", 80, 1);
-        let over = ended(&service, "10.0.0.1", 80, end);
+        let ended_item = ended(&service, "10.0.0.1", 80, end);
         let expected = ReplicatedChange::Ended {
             service: service.clone(),
             ip: "10.0.0.1".into(),
             port: 80,
             end,
         };
-        assert_eq!(read(&over), Ok(expected));
-        assert!((0..over.len()).all(|length| read(&over[..length]).is_err()));
+        assert_eq!(read(&ended_item), Ok(expected));
+        assert!((0..ended_item.len()).all(|length| read(&ended_item[..length]).is_err()));
         assert_eq!(
             read(&removed(&service, client)),
             Ok(ReplicatedChange::Removed { service, client })

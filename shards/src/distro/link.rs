@@ -64,8 +64,8 @@ impl SlotRange {
     }
 }
 
-/// A request about the links of one core. Outgoing links have a number, incoming ones that of their
-/// connection; neither is reused.
+/// A request about the links of one core. Outgoing links are identified by a link number, incoming
+/// ones by their connection number; neither is reused.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkRequest {
     /// From now on changes go to links, and not into the reply to `Request::Changes`.
@@ -109,11 +109,11 @@ pub enum LinkReply {
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkReport {
     /// Outgoing: this many slots differed on the peer.
-    Compared { link: u32, differ: usize },
+    Compared { link: u32, mismatched: usize },
     /// Outgoing. `is_overflow`: its queue was full.
     Closed { link: u32, is_overflow: bool },
     /// Incoming: these slots differ from the sender's digests.
-    Verified { connection: u64, differ: Vec<u16> },
+    Verified { connection: u64, mismatched: Vec<u16> },
     /// An incoming link has ended.
     Ended { connection: u64 },
 }

@@ -63,22 +63,22 @@ pub fn split(
     items: Items,
     digests: Option<&Digests>,
 ) -> Vec<(Core, Items, Option<Digests>)> {
-    let (for_all, items): (Items, Items) =
+    let (broadcasts, items): (Items, Items) =
         items.into_iter().partition(|(_, item)| item::is_broadcast(item));
     let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(map.cores)];
     for (slot, item) in items {
         by_core[usize::from(map.core_of_slot(u32::from(slot)).0)].push((slot, item));
     }
-    let concerns = |core: Core, digests: &Digests| {
+    let covers = |core: Core, digests: &Digests| {
         let last = u32::from(digests.first) + digests.digests.len().saturating_sub(1) as u32;
         let owner = |slot: u32| map.core_of_slot(slot.min(SLOTS - 1));
         (owner(u32::from(digests.first))..=owner(last)).contains(&core)
     };
     let part = |(core, items): (Core, Items)| {
-        let digests = digests.filter(|digests| concerns(core, digests)).cloned();
-        let concerns_it = !items.is_empty() || digests.is_some();
-        concerns_it.then(|| {
-            let mut all = for_all.clone();
+        let digests = digests.filter(|digests| covers(core, digests)).cloned();
+        let is_relevant = !items.is_empty() || digests.is_some();
+        is_relevant.then(|| {
+            let mut all = broadcasts.clone();
             all.extend(items);
             (core, all, digests)
         })
@@ -122,8 +122,8 @@ mod tests {
         let items: Items = vec![(1, Bytes::from_static(b"one")), (4_095, Bytes::new())];
         let digests = Digests { first: 2_048, digests: vec![1, 2, 3] };
         let pack = |items: &Items| Bytes::from(item::pack(items));
-        let whole = encode(vec![pack(&items)], &[EncodedDigests::new(&digests)]);
-        assert_eq!(decode(whole), Some((items.clone(), Some(digests.clone()))));
+        let encoded = encode(vec![pack(&items)], &[EncodedDigests::new(&digests)]);
+        assert_eq!(decode(encoded), Some((items.clone(), Some(digests.clone()))));
         let halves = [vec![1, 2], vec![3]].map(|digests| Digests { first: 2_048, digests });
         let [first, mut second] = halves.map(|half| EncodedDigests::new(&half));
         second.first = first.end();
@@ -137,19 +137,19 @@ mod tests {
         let beyond = Digests { first: 4_095, digests: vec![1, 2] };
         assert_eq!(decode(encode(vec![pack(&Vec::new())], &[EncodedDigests::new(&beyond)])), None);
         for slots in [vec![], vec![7, 4_095]] {
-            let answer = Differences { has_compared: true, slots };
-            assert_eq!(Differences::decode(answer.encode()), answer);
+            let response = Differences { has_compared: true, slots };
+            assert_eq!(Differences::decode(response.encode()), response);
         }
         assert_eq!(Differences::decode(Bytes::new()), Differences::default());
     }
 
     #[test]
     fn split_routes_items_and_digests_to_owner_cores() {
-        let shown = Bytes::from(item::served_revision(1));
-        let items: Items = vec![(0, Bytes::new()), (0, shown), (4_095, Bytes::new())];
+        let revision = Bytes::from(item::served_revision(1));
+        let items: Items = vec![(0, Bytes::new()), (0, revision), (4_095, Bytes::new())];
         let digests = Digests { first: 0, digests: vec![0; 1_500] };
         let cores = |parts: Vec<(Core, Items, Option<Digests>)>| -> Vec<_> {
-            parts.iter().map(|(core, items, of)| (core.0, items.len(), of.is_some())).collect()
+            parts.iter().map(|(core, items, part)| (core.0, items.len(), part.is_some())).collect()
         };
         let parts = split(CoreMap { cores: 4 }, items, Some(&digests));
         assert_eq!(cores(parts), [(0, 2, true), (1, 1, true), (3, 2, false)]);

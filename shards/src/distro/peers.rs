@@ -203,7 +203,7 @@ impl Peers {
             return;
         }
         self.ticked_ms = now_ms;
-        self.senders.values_mut().for_each(|sender| sender.stalled(gap_ms));
+        self.senders.values_mut().for_each(|sender| sender.discount_stall(gap_ms));
         let mut parked = Vec::new();
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.parked);
@@ -222,7 +222,7 @@ impl Peers {
         match identity {
             Some(identity) => {
                 state.on_response();
-                self.identify(feed, identity);
+                self.set_identity(feed, identity);
                 self.send_next(feed);
                 self.update_links(now_ms);
             }
@@ -246,7 +246,7 @@ impl Peers {
                 }
                 self.send_next(feed);
                 match cores.filter(|_| self.uses_links) {
-                    Some(cores) => self.links_accepted(now_ms, feed, cores),
+                    Some(cores) => self.on_links_accepted(now_ms, feed, cores),
                     None => self.send_heartbeat(now_ms, feed),
                 }
             }
@@ -268,7 +268,7 @@ impl Peers {
     pub fn on_message(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
         self.check_stall(now_ms);
         let message = message::decode(message);
-        let Some((peer, (items, digests))) = self.peer_of(now_ms, from).zip(message) else {
+        let Some((peer, (items, digests))) = self.resolve_peer(now_ms, from).zip(message) else {
             return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
         };
         let is_heartbeat = items == [Control::CoreLinks.to_item(0)];
@@ -281,7 +281,7 @@ impl Peers {
         for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
             steps.push_back((core, Request::Apply { peer, items, digests }));
         }
-        self.start_job(JobKind::Apply { number, peer, digests, differ: Vec::new() }, steps);
+        self.start_job(JobKind::Apply { number, peer, digests, mismatched: Vec::new() }, steps);
     }
 
     /// Handles a call that another node forwards. Leads to a [`PeerAction::Respond`] with this
@@ -314,7 +314,10 @@ impl Peers {
     /// For each other node, the number of slots that differed at the last comparison; `None` if it
     /// is unreachable.
     pub fn differences(&self) -> Vec<(String, Option<usize>)> {
-        self.feeds.iter().map(|(address, feed)| (address.clone(), feed.differ())).collect()
+        self.feeds
+            .iter()
+            .map(|(address, feed)| (address.clone(), feed.mismatched_count()))
+            .collect()
     }
 
     /// Whether this planted bug is enabled.
@@ -349,7 +352,7 @@ impl Peers {
     }
 
     /// Records a node's identity. If it has restarted, its previous run departs.
-    fn identify(&mut self, number: u32, identity: PeerIdentity) {
+    fn set_identity(&mut self, number: u32, identity: PeerIdentity) {
         let Some(feed) = self.feed(number) else { return };
         feed.identity = Some(identity);
         let is_introduced = feed.introduced == Some(identity.run);
@@ -357,13 +360,18 @@ impl Peers {
             self.send_control(number, &Control::Shutdown);
         }
         if is_introduced {
-            return self.compare();
+            return self.request_digests();
         }
         self.depart(|sender| sender.run.node == identity.run.node && sender.run != identity.run);
-        let is_gone = |sender: &Sender| sender.is_departed && sender.run != identity.run;
-        let gone = self.senders.iter().filter(|(_, sender)| is_gone(sender));
-        let rest = gone.map(|(peer, _)| *peer).collect();
-        self.introduce(Introduction { feed: number, to: identity.run, rest, is_relay: false });
+        let is_absent = |sender: &Sender| sender.is_departed && sender.run != identity.run;
+        let departed = self.senders.iter().filter(|(_, sender)| is_absent(sender));
+        let rest = departed.map(|(peer, _)| *peer).collect();
+        self.introduce(Introduction {
+            feed: number,
+            to: identity.run,
+            remaining: rest,
+            is_relay: false,
+        });
     }
 
     /// Sends the next queued message to a node; only one is in flight.
@@ -386,8 +394,7 @@ impl Peers {
         }
     }
 
-    /// Requests digests from all cores.
-    fn compare(&mut self) {
+    fn request_digests(&mut self) {
         self.notify_cores(|| Request::Compare);
     }
 
@@ -430,7 +437,7 @@ impl Peers {
         let (is_skipped, is_stopping) =
             (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
         let Some(feed) = self.feed(number) else { return };
-        let serves = feed.identity.is_some_and(|met| met.serves);
+        let serves = feed.identity.is_some_and(|identity| identity.serves);
         let is_skipped = is_skipped || is_stopping && (feed.was_synced || serves);
         if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.is_repairing, true) {
             return;
@@ -470,7 +477,7 @@ impl Peers {
 
     /// The number of a node, assigned at the first message of each run. `None` if the message is
     /// stale, or there are too many nodes.
-    fn peer_of(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
+    fn resolve_peer(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
         let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
         // A message of an earlier run may arrive long after its end.
         let is_outdated = |sender: &Sender| {
@@ -541,21 +548,21 @@ impl Peers {
             (JobKind::Notify, Reply::Link(reply)) => self.on_link_reply(core, reply),
             // No page may follow the announcement of core links.
             (JobKind::Repair { .. }, _) if self.uses_links => job.steps.clear(),
-            (JobKind::Apply { differ, .. }, Reply::Applied { differ: slots_differing }) => {
-                differ.extend(slots_differing)
+            (JobKind::Apply { mismatched, .. }, Reply::Applied { mismatched: slots_found }) => {
+                mismatched.extend(slots_found)
             }
-            (JobKind::Execute { number }, Reply::Executed { response: answer }) => {
-                self.actions.push_back(PeerAction::Respond { number: *number, response: answer });
+            (JobKind::Execute { number }, Reply::Executed { response }) => {
+                self.actions.push_back(PeerAction::Respond { number: *number, response });
             }
             (
-                JobKind::Introduce { introduction, source: of, left_ms },
+                JobKind::Introduce { introduction, source, left_ms },
                 Reply::Slots { items, next },
             ) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
-                    Control::Retained { run: of.1, left_ms: *left_ms, item }.to_item(slot)
+                    Control::Retained { run: source.1, left_ms: *left_ms, item }.to_item(slot)
                 };
                 let items: Items = items.into_iter().map(wrap).collect();
-                let rest = next.map(|from| (core, Request::Retained { peer: of.0, from }));
+                let rest = next.map(|from| (core, Request::Retained { peer: source.0, from }));
                 waits = self.send_page(introduction.feed, &items, rest, &mut job.steps, number);
             }
             (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
@@ -564,13 +571,13 @@ impl Peers {
                 waits = self.send_page(*feed, &items, rest, &mut job.steps, number);
             }
             (
-                JobKind::Purge { peer, scope: part, over_limit: halved, kept },
-                Reply::Purged { next, over_limit: more_halved, kept: more_kept },
+                JobKind::Purge { peer, scope, over_limit, kept },
+                Reply::Purged { next, over_limit: more_over_limit, kept: more_kept },
             ) => {
-                *halved += more_halved;
+                *over_limit += more_over_limit;
                 *kept += more_kept;
-                let (peer, part) = (*peer, *part);
-                let rest = next.map(|from| (core, Request::Purge { peer, from, scope: part }));
+                let (peer, scope) = (*peer, *scope);
+                let rest = next.map(|from| (core, Request::Purge { peer, from, scope }));
                 if let Some(step) = rest {
                     job.steps.push_front(step);
                 }
@@ -650,11 +657,11 @@ impl Peers {
     fn finish(&mut self, now_ms: u64, kind: JobKind) {
         match kind {
             JobKind::Gather | JobKind::Notify | JobKind::Execute { .. } => {}
-            JobKind::Apply { number, peer, digests, differ } => {
+            JobKind::Apply { number, peer, digests, mismatched } => {
                 if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
-                    sender.on_compared(digests, &differ);
+                    sender.on_compared(digests, &mismatched);
                 }
-                let response = Differences { has_compared: digests.is_some(), slots: differ };
+                let response = Differences { has_compared: digests.is_some(), slots: mismatched };
                 self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
             JobKind::Introduce { introduction, .. } => self.introduce(introduction),
@@ -667,8 +674,8 @@ impl Peers {
                 let cores: BTreeSet<u16> = slots.iter().map(owner).collect();
                 self.notify(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
-            JobKind::Purge { peer, scope: part, over_limit: halved, kept } => {
-                self.on_purged(now_ms, (peer, part), halved, kept);
+            JobKind::Purge { peer, scope, over_limit, kept } => {
+                self.on_purged(now_ms, (peer, scope), over_limit, kept);
             }
         }
     }

@@ -4,7 +4,7 @@
 use crate::distro::item::{self, Items};
 use crate::distro::message::{self, EncodedDigests};
 use crate::key::Core;
-use crate::limits::{DISTRO_COMPARE_MS, JOINED_BYTES_MAX, REPAIRS_AT_ONCE_MAX};
+use crate::limits::{CONSECUTIVE_REPAIRS_MAX, DISTRO_COMPARE_MS, JOINED_BYTES_MAX};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
@@ -35,7 +35,7 @@ impl QueueEntry {
 #[derive(Debug)]
 pub struct Message {
     pub bytes: Bytes,
-    pub compares: Option<DigestSlots>,
+    pub compared_slots: Option<DigestSlots>,
 }
 
 /// The slots whose digests a message has.
@@ -62,7 +62,7 @@ impl RepairRate {
             *self = Self { repairs: 0, since_ms: now_ms };
         }
         self.repairs += 1;
-        self.repairs < REPAIRS_AT_ONCE_MAX
+        self.repairs < CONSECUTIVE_REPAIRS_MAX
     }
 }
 
@@ -90,12 +90,10 @@ impl Queue {
         self.bytes = 0;
     }
 
-    /// Bytes of all queued entries.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Bytes of the queued pages.
     pub fn page_bytes(&self) -> usize {
         let pages = self.entries.iter().filter(|(_, entry)| matches!(entry, QueueEntry::Page(_)));
         pages.map(|(_, page)| page.bytes()).sum()
@@ -115,7 +113,7 @@ impl Queue {
             match entry {
                 QueueEntry::Page(items) if is_first => {
                     self.bytes -= size;
-                    return Some(Message { bytes: items, compares: None });
+                    return Some(Message { bytes: items, compared_slots: None });
                 }
                 // Digests must not be sent with changes that they do not cover.
                 QueueEntry::Changes { core, items, digests: newer }
@@ -144,7 +142,7 @@ impl Queue {
         let compares = self.keep_consecutive(&mut digests);
         let digests: Vec<EncodedDigests> =
             digests.into_iter().map(|(_, _, digest)| digest).collect();
-        Some(Message { bytes: message::encode(packed, &digests), compares })
+        Some(Message { bytes: message::encode(packed, &digests), compared_slots: compares })
     }
 
     /// Keeps the digests whose slots are consecutive. The others wait for the next message.
@@ -190,7 +188,7 @@ mod tests {
             .map(|message| {
                 let (items, digests) = message::decode(message).expect("a whole message");
                 let slots = items.into_iter().map(|(slot, _)| slot).collect();
-                (slots, digests.map(|of| (of.first, of.digests.len())))
+                (slots, digests.map(|digest| (digest.first, digest.digests.len())))
             })
             .collect()
     }
@@ -229,11 +227,11 @@ mod tests {
                 vec![(vec![1], None), (vec![7], None), (vec![7], None), (vec![2], None)],
             ),
         ];
-        for (waiting, expected) in cases {
-            let (mut queue, shown) = (Queue::default(), format!("{waiting:?}"));
-            waiting.into_iter().for_each(|waiting| queue.push(waiting));
-            assert_eq!(sent(&mut queue), expected, "{shown}");
-            assert_eq!(queue.bytes(), 0, "{shown}");
+        for (entries, expected) in cases {
+            let (mut queue, debug) = (Queue::default(), format!("{entries:?}"));
+            entries.into_iter().for_each(|entries| queue.push(entries));
+            assert_eq!(sent(&mut queue), expected, "{debug}");
+            assert_eq!(queue.bytes(), 0, "{debug}");
         }
     }
 
@@ -254,13 +252,13 @@ mod tests {
     fn digests_before_full_slots_are_outdated() {
         let mut queue = Queue::default();
         queue.push(changes(0, &[], true));
-        let first = queue.next().and_then(|message| message.compares).expect("digests");
+        let first = queue.next().and_then(|message| message.compared_slots).expect("digests");
         assert!(!queue.is_outdated(first));
         queue.push(QueueEntry::page(&Vec::new()));
         queue.push(changes(0, &[], true));
         assert!(queue.is_outdated(first));
-        assert_eq!(queue.next().expect("the page").compares, None);
-        let second = queue.next().and_then(|message| message.compares).expect("digests");
+        assert_eq!(queue.next().expect("the page").compared_slots, None);
+        let second = queue.next().and_then(|message| message.compared_slots).expect("digests");
         assert!(!queue.is_outdated(second));
     }
 }

@@ -41,11 +41,10 @@ impl Registration {
             }
             ClientKey::Connection { .. } => return None,
         };
-        Self::read(u64::from(slot) << 32 | u64::from(generation))
+        Self::from_number(u64::from(slot) << 32 | u64::from(generation))
     }
 
-    /// From [`Registration::number`].
-    pub fn read(number: u64) -> Option<Self> {
+    pub fn from_number(number: u64) -> Option<Self> {
         (number & MARK != 0).then_some(Self(number))
     }
 

@@ -171,7 +171,7 @@ impl Departure {
 
     /// Whether many clients have yet to register again.
     pub fn awaits_clients(&self) -> bool {
-        self.returns.is_some_and(ReturnProgress::are_many)
+        self.returns.is_some_and(ReturnProgress::awaits_many)
     }
 
     /// The publications whose expiry ends a stage.
@@ -185,8 +185,8 @@ impl Departure {
         }
     }
 
-    /// The sweep that is due. Its result is passed to [`Self::swept`] before the next call.
-    pub fn due(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
+    /// The sweep that is due. Its result is passed to [`Self::on_swept`] before the next call.
+    pub fn due_sweep(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
         let Some(returns) = self.returns else { return Some(PurgeScope::Moved) };
         let sees_returns = conditions.visibility != Visibility::Isolated;
         if returns.may_continue() && sees_returns && elapsed_ms >= self.count_at_ms {
@@ -209,7 +209,13 @@ impl Departure {
 
     /// Records the result of a sweep: `guarded` services kept their instances, and `kept`
     /// publications are left. Returns whether returning clients have extended the retention.
-    pub fn swept(&mut self, elapsed_ms: u64, scope: PurgeScope, guarded: u32, kept: u32) -> bool {
+    pub fn on_swept(
+        &mut self,
+        elapsed_ms: u64,
+        scope: PurgeScope,
+        guarded: u32,
+        kept: u32,
+    ) -> bool {
         let next_ms = elapsed_ms + DISTRO_EXPIRY_MS;
         match (scope, &mut self.returns) {
             (PurgeScope::Moved, None) => {
@@ -217,7 +223,7 @@ impl Departure {
                     (Some(ReturnProgress::new(kept)), DISTRO_EXPIRY_MS);
             }
             (PurgeScope::Moved, Some(returns)) => {
-                let is_extended = returns.continues(kept, elapsed_ms);
+                let is_extended = returns.record_count(kept, elapsed_ms);
                 if is_extended {
                     (self.returning_ms, self.count_at_ms) = (next_ms, next_ms);
                 }
@@ -241,7 +247,7 @@ impl Departure {
 }
 
 pub fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
-    !client.uses_heartbeats() && Flags::SLOW_REDO.are_in(version)
+    !client.uses_heartbeats() && Flags::SLOW_REDO.are_set_in(version)
 }
 
 #[cfg(test)]

@@ -33,13 +33,13 @@ impl ReturnProgress {
     }
 
     /// Whether many clients are still awaited.
-    pub fn are_many(self) -> bool {
+    pub fn awaits_many(self) -> bool {
         self.is_waiting && self.outstanding >= RETURNING_MIN
     }
 
     /// Records the count at the end of an interval. Returns whether to wait for another one: a
     /// client has returned in it, or the others cannot have reconnected within `waited_ms`.
-    pub fn continues(&mut self, outstanding: u32, waited_ms: u64) -> bool {
+    pub fn record_count(&mut self, outstanding: u32, waited_ms: u64) -> bool {
         let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
         let is_early = waited_ms < u64::from(outstanding) * RETURN_MS;
         self.is_waiting &=
@@ -56,7 +56,7 @@ mod tests {
     /// When the publications expire, in seconds, if `outstanding` gives their number at a time.
     fn expiry(mut returns: ReturnProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
         let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
-        let end_ms = times.find(|ms| !returns.continues(outstanding(*ms as u32 / 1000), *ms));
+        let end_ms = times.find(|ms| !returns.record_count(outstanding(*ms as u32 / 1000), *ms));
         assert!(!returns.may_continue());
         end_ms.expect("it ends") as u32 / 1000
     }

@@ -1,7 +1,7 @@
 //! Checks commands against the memory budget and the quotas before they are proposed, whichever
 //! API they come from and whichever store they go to.
 
-use crate::budget::Rejection;
+use crate::budget::BudgetRejection;
 use crate::budget::usage::Amount;
 use crate::codec::Reader;
 use crate::config::table::Tables;
@@ -70,7 +70,7 @@ impl Admission {
         // The store rejects a command that cannot be decoded.
         let Ok(command) = Command::decode(encoded) else { return Ok(Reservation::default()) };
         let budget = tables.budget();
-        let reject = |rejection| Err(CommitError::Rejected(budget.count(rejection)));
+        let reject = |rejection| Err(CommitError::Rejected(budget.count_rejection(rejection)));
         let pending_bytes = self.total.bytes() as u64;
         let mut temporary_bytes = encoded.len() as u64 * COMMAND_COPIES;
         let (namespace, growth) = match impact(tables, &command) {
@@ -103,11 +103,11 @@ impl Admission {
         if !budget.can_apply(pending_bytes + growth.increase().bytes() as u64 + all_temporary) {
             let is_release = growth.bytes() < 0 || matches!(command, Command::Remove(_));
             if !is_release {
-                return Err(reject(Rejection::Memory));
+                return Err(reject(BudgetRejection::Memory));
             }
             // Memory can always be freed, but large configs only one at a time.
             if self.temporary_bytes > 0 && all_temporary > RELEASE_BYTES {
-                budget.count(Rejection::Memory);
+                budget.count_rejection(BudgetRejection::Memory);
                 return Err(Err(CommitError::Full));
             }
         }
@@ -282,20 +282,20 @@ fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
             });
             footprint::instance(key, &host) - old.unwrap_or_default()
         }),
-        NamingChange::Create { service, settings: texts, .. }
-        | NamingChange::Update { service, settings: texts } => impact(service, &|key, entry| {
+        NamingChange::Create { service, settings, .. }
+        | NamingChange::Update { service, settings } => impact(service, &|key, entry| {
             let old = entry.and_then(|entry| entry.explicit.as_ref()).map(|old| {
                 footprint::settings(key, &old.settings.metadata, &old.settings.selector)
             });
-            footprint::settings(key, texts.metadata, texts.selector) - old.unwrap_or_default()
+            footprint::settings(key, settings.metadata, settings.selector) - old.unwrap_or_default()
         }),
         NamingChange::SetCluster { service, cluster } => impact(service, &|_, entry| {
             let new: Cluster = services::to_cluster(&cluster);
             let old = entry.and_then(|entry| entry.cluster(cluster.name));
             footprint::cluster(&new) - old.map(|old| footprint::cluster(old)).unwrap_or_default()
         }),
-        NamingChange::Edit { service, edit, instances: places } => {
-            impact(service, &|key, entry| override_growth(key, entry, &edit, places))
+        NamingChange::Edit { service, edit, instances } => {
+            impact(service, &|key, entry| override_growth(key, entry, &edit, instances))
         }
         NamingChange::Deregister { .. }
         | NamingChange::SetHealth { .. }

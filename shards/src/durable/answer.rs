@@ -1,8 +1,8 @@
 //! The result of applying a command.
 
 use crate::auth::Denial;
-use crate::budget::Rejection;
-use crate::durable::locks::change::Outcome;
+use crate::budget::BudgetRejection;
+use crate::durable::locks::change::LockOutcome;
 use nacre_proto::code::Code;
 use std::borrow::Cow;
 
@@ -12,14 +12,13 @@ pub enum CommandReply {
     /// The command was applied. `revision` counts the changes of the whole state.
     Done { revision: u64 },
     /// The command was rejected because of the replicated state. Nothing changed.
-    Rejected(Refused),
+    Rejected(CommandRejection),
     /// The result of a lock command, and of no other.
-    Lock(Outcome),
+    Lock(LockOutcome),
 }
 
-/// Why a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refused {
+pub struct CommandRejection {
     /// The code in HTTP responses. On gRPC it becomes 500, except for capacity errors (`config.md`
     /// 3.2).
     pub code: Code,
@@ -28,7 +27,7 @@ pub struct Refused {
 
 impl CommandReply {
     pub(crate) fn rejected(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
-        CommandReply::Rejected(Refused { code, text: text.into() })
+        CommandReply::Rejected(CommandRejection { code, text: text.into() })
     }
 }
 
@@ -40,7 +39,7 @@ pub enum CommitError {
     /// The queue of writes is full.
     Full,
     /// The memory budget or a quota does not allow it.
-    Rejected(Rejection),
+    Rejected(BudgetRejection),
     /// The command is larger than the limit.
     TooLarge,
     /// The disk is full or read-only.

@@ -35,8 +35,8 @@ pub struct Sources {
 
 /// Why a store keeps no baselines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unsupported {
-    /// Nacos' schema has no place for them.
+pub enum BaselinesUnsupported {
+    /// Nacos' schema cannot store them.
     Database,
     /// The cluster version is too low for batches.
     ClusterVersion,

@@ -186,18 +186,16 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Encodes a batch.
 #[derive(Debug, Default)]
-pub struct Builder(Writer);
+pub struct BatchBuilder(Writer);
 
-impl Builder {
+impl BatchBuilder {
     /// Adds the encoded command of a single publish or deletion.
     pub fn write(&mut self, base: Option<Md5>, command: &[u8]) {
         self.begin(base, WRITE);
         self.0.bytes(command);
     }
 
-    /// Adds an [`Operation::Keep`].
     pub fn keep(&mut self, base: Option<Md5>, name: ConfigName<'_>, claims: bool) {
         self.begin(base, if claims { CLAIM } else { KEEP });
         command::write_name(name, &mut self.0);

@@ -5,7 +5,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{Capacities, Capacity};
 use crate::config::rules::Quotas;
 use crate::durable::answer::CommandReply;
-use crate::durable::command::{CapacityDraft, Publish, Scope, Sizes};
+use crate::durable::command::{CapacityDraft, CapacityLimits, Publish, Scope};
 use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
 use nacre_proto::code::Code;
@@ -28,21 +28,22 @@ pub(super) fn check(
     let Quotas { cluster, namespace: namespace_max, content_bytes } = *quotas;
     let name = publish.name;
     let location = || format!("[group={}, namespaceId={}].", name.group, name.namespace);
-    let count = |code| {
+    let limit_exceeded = |code| {
         Err(CommandReply::rejected(code, format!("Configuration limit exceeded {}", location())))
     };
     if counts.is_some_and(|counts| counts.total >= cluster as usize) {
-        return count(Code::ClusterQuotaReached);
+        return limit_exceeded(Code::ClusterQuotaReached);
     }
     let custom = capacities.get(Scope::Namespace, name.namespace);
     let custom = custom.map(|capacity| capacity.sizes).unwrap_or_default();
-    let or = |custom: u32, default: u32| if custom == 0 { default } else { custom } as usize;
-    if publish.content.len() > or(custom.content_bytes, content_bytes) {
+    let or_default =
+        |custom: u32, default: u32| if custom == 0 { default } else { custom } as usize;
+    if publish.content.len() > or_default(custom.content_bytes, content_bytes) {
         let text = format!("Configuration content size limit exceeded {}", location());
         return Err(CommandReply::rejected(Code::ContentTooLarge, text));
     }
-    if counts.is_some_and(|counts| counts.in_namespace >= or(custom.quota, namespace_max)) {
-        return count(Code::TenantQuotaReached);
+    if counts.is_some_and(|counts| counts.in_namespace >= or_default(custom.quota, namespace_max)) {
+        return limit_exceeded(Code::TenantQuotaReached);
     }
     Ok(())
 }
@@ -55,7 +56,7 @@ impl Capacities {
         reader.finish()?;
         let mut reader = record::read_value(value)?;
         let capacity = Capacity {
-            sizes: Sizes::read(&mut reader)?,
+            sizes: CapacityLimits::read(&mut reader)?,
             created_ms: reader.u64()?,
             modified_ms: reader.u64()?,
         };

@@ -4,7 +4,7 @@
 //! know, so a new opcode needs a new [cluster version](super::version).
 
 use crate::codec::{DecodeError, Reader, Writer};
-pub use crate::config::capacity::{Scope, Sizes};
+pub use crate::config::capacity::{CapacityLimits, Scope};
 use crate::config::details::Details;
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
@@ -118,7 +118,6 @@ pub struct Remove<'a> {
     pub source_ip: &'a str,
 }
 
-/// The new data of a namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NamespaceDraft<'a> {
     pub at_ms: u64,
@@ -134,7 +133,7 @@ pub struct CapacityDraft<'a> {
     pub scope: Scope,
     /// The id of the namespace or group.
     pub id: &'a str,
-    pub sizes: Sizes,
+    pub sizes: CapacityLimits,
 }
 
 impl<'a> Command<'a> {
@@ -158,12 +157,10 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// Whether the bytes encode [`Command::RaiseVersion`].
     pub fn is_raise_version(bytes: &[u8]) -> bool {
         bytes.starts_with(&[VERSION, opcode::RAISE_VERSION])
     }
 
-    /// Whether the bytes encode [`Command::CheckState`].
     pub fn is_check_state(bytes: &[u8]) -> bool {
         bytes == [VERSION, opcode::CHECK_STATE]
     }
@@ -218,7 +215,6 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// Decodes the bytes from [`Command::encode`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.u8()? != VERSION {
@@ -265,7 +261,7 @@ pub(crate) fn write_name(name: ConfigName<'_>, writer: &mut Writer) {
 pub(crate) fn read_name<'a>(reader: &mut Reader<'a>) -> Result<ConfigName<'a>, DecodeError> {
     let name =
         ConfigName { data_id: reader.text()?, group: reader.text()?, namespace: reader.text()? };
-    if name.fits() { Ok(name) } else { Err(INVALID_CONFIG_NAME) }
+    if name.is_valid() { Ok(name) } else { Err(INVALID_CONFIG_NAME) }
 }
 
 impl<'a> Publish<'a> {
@@ -360,7 +356,7 @@ impl<'a> CapacityDraft<'a> {
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let at_ms = reader.u64()?;
         let scope = Scope::from_u8(reader.u8()?)?;
-        Ok(Self { at_ms, scope, id: reader.text()?, sizes: Sizes::read(reader)? })
+        Ok(Self { at_ms, scope, id: reader.text()?, sizes: CapacityLimits::read(reader)? })
     }
 }
 
@@ -374,7 +370,7 @@ impl Scope {
     }
 }
 
-impl Sizes {
+impl CapacityLimits {
     pub(crate) fn write(&self, writer: &mut Writer) {
         for size in [self.quota, self.content_bytes, self.aggregate_count, self.aggregate_bytes] {
             writer.u64(u64::from(size));

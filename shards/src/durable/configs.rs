@@ -15,7 +15,7 @@ use crate::durable::answer::CommandReply;
 use crate::durable::baseline::{Applies, Baselines};
 use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
-use crate::durable::history::{History, Weight};
+use crate::durable::history::{History, RowSize};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
 use crate::durable::ownership::PrivateIndex;
 use crate::durable::{Table, footprint, record, version};
@@ -34,7 +34,7 @@ pub struct ConfigChange {
     pub presence: Option<NameChange>,
 }
 
-/// Who changed a config. Empty if that is not known.
+/// The author of a config change. Empty if unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Author {
     pub user: Box<str>,
@@ -113,7 +113,7 @@ pub(super) struct Configs {
     /// The removals of the current batch.
     pub removals: Vec<Removal>,
     /// Loaded history rows, not sorted yet: number, time, weight, config.
-    unsorted: Vec<(u64, u64, Weight, ConfigKey)>,
+    unsorted: Vec<(u64, u64, RowSize, ConfigKey)>,
     preload: preload::Preload,
     pub private: PrivateIndex,
 }
@@ -228,7 +228,7 @@ impl ResourceKind for Configs {
         let preloaded = std::mem::take(&mut self.preload.touched);
         if cx.tables.is_ready() && cx.scope == StateScope::All {
             self.touched.extend(preloaded);
-            self.touch_differences(&cx.tables);
+            self.mark_differences(&cx.tables);
         }
     }
 
@@ -285,9 +285,9 @@ impl Command<'_> {
 
 impl Configs {
     /// Ends a batch. Returns the changes that every core must be notified of.
-    pub fn take_changes(&mut self, part: StateScope) -> Arc<[ConfigChange]> {
+    pub fn take_changes(&mut self, scope: StateScope) -> Arc<[ConfigChange]> {
         self.removals.clear();
-        if !part.includes::<Self>() {
+        if !scope.includes::<Self>() {
             self.touched.clear();
         }
         let mut touched = std::mem::take(&mut self.touched);
@@ -341,7 +341,7 @@ impl Configs {
     }
 
     /// Marks every config as changed that differs from what readers see.
-    fn touch_differences(&mut self, tables: &Tables) {
+    fn mark_differences(&mut self, tables: &Tables) {
         for slot in 0..SLOTS {
             for old in tables.slot(slot).entries() {
                 let notifies = self.entries.get(old.key.name()).is_none_or(|new| **new != **old);

@@ -25,10 +25,10 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 /// Rows removed by one sweep: a few tenths of a millisecond.
-pub const SWEPT_MAX: usize = 1_000;
+pub const SWEEP_ROWS_MAX: usize = 1_000;
 
 /// Rows that one query for the latest changes searches: less than a millisecond.
-const SEARCHED_MAX: usize = 8_192;
+const SEARCH_ROWS_MAX: usize = 8_192;
 
 /// Minimum number of holes for compacting the queue.
 const HOLES_MIN: usize = 1_024;
@@ -95,9 +95,9 @@ pub enum ContentLocation {
 /// The size of a row for the limits, and whether its content has its own record. Packed into 32
 /// bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Weight(NonZeroU32);
+pub struct RowSize(NonZeroU32);
 
-impl Weight {
+impl RowSize {
     const SEPARATE: u32 = 1 << 31;
 
     /// From the size of the row's records; clamped to the range from 1 to 2 GiB.
@@ -118,19 +118,18 @@ impl Weight {
     }
 }
 
-/// The index entry of a row.
 #[derive(Debug, Clone, Copy)]
-struct Item {
+struct IndexEntry {
     number: u64,
     at_ms: u64,
     /// Position of the config's next row.
     next: u64,
     /// `None`: a hole.
-    weight: Option<Weight>,
+    weight: Option<RowSize>,
     config: u32,
 }
 
-const _: () = assert!(size_of::<Item>() == 32, "memory of a million rows");
+const _: () = assert!(size_of::<IndexEntry>() == 32, "memory of a million rows");
 
 /// The rows of one config.
 #[derive(Debug)]
@@ -144,7 +143,7 @@ struct Chain {
 /// The index of all rows. Lives on the Raft core.
 #[derive(Debug, Default)]
 pub struct History {
-    items: VecDeque<Item>,
+    items: VecDeque<IndexEntry>,
     /// Position of the first item. Positions change only when the queue is compacted.
     base: u64,
     holes: usize,
@@ -161,7 +160,7 @@ pub struct History {
 fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     let ConfigName { data_id, group, namespace } = key.name();
     let chain = 2 * size_of::<Chain>() + data_id.len() + group.len() + namespace.len();
-    let bytes = size_of::<Item>() + if is_only_row { chain } else { 0 };
+    let bytes = size_of::<IndexEntry>() + if is_only_row { chain } else { 0 };
     Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
@@ -179,7 +178,6 @@ impl History {
         }
     }
 
-    /// Number of rows.
     pub fn len(&self) -> usize {
         self.items.len() - self.holes
     }
@@ -228,7 +226,7 @@ impl History {
     ) -> (Vec<u64>, Option<u64>) {
         let (mut numbers, mut at) =
             (Vec::new(), self.items.partition_point(|it| it.number < before));
-        let first = at.saturating_sub(SEARCHED_MAX);
+        let first = at.saturating_sub(SEARCH_ROWS_MAX);
         while at > first && numbers.len() < size {
             at -= 1;
             let item = &self.items[at];
@@ -244,13 +242,13 @@ impl History {
 
     /// The time below which a sweep reduces the index if that takes more than `bytes_max`.
     pub fn excess_before_ms(&self, bytes_max: u64) -> Option<u64> {
-        let last = self.items.get(SWEPT_MAX).or(self.items.back())?;
+        let last = self.items.get(SWEEP_ROWS_MAX).or(self.items.back())?;
         (self.index_bytes as u64 > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
     }
 
     /// Adds a row, which must be the newest. Returns the chain number of its config, valid until a
     /// row is removed.
-    pub fn add(&mut self, number: u64, at_ms: u64, weight: Weight, key: &ConfigKey) -> u32 {
+    pub fn add(&mut self, number: u64, at_ms: u64, weight: RowSize, key: &ConfigKey) -> u32 {
         let position = self.base + self.items.len() as u64;
         let config = match self.find(key) {
             Some(config) => {
@@ -271,7 +269,13 @@ impl History {
         self.ledger.add(key.name().namespace, added);
         self.index_bytes += added.history_bytes;
         self.bytes += u64::from(weight.bytes());
-        self.items.push_back(Item { number, at_ms, next: position, weight: Some(weight), config });
+        self.items.push_back(IndexEntry {
+            number,
+            at_ms,
+            next: position,
+            weight: Some(weight),
+            config,
+        });
         config
     }
 
@@ -300,10 +304,10 @@ impl History {
         }
     }
 
-    /// Removes rows older than `before_ms`, at most [`SWEPT_MAX`].
+    /// Removes rows older than `before_ms`, at most [`SWEEP_ROWS_MAX`].
     pub fn sweep(&mut self, before_ms: u64, records: &mut Vec<Record>) {
         self.ledger.flush();
-        for _ in 0..SWEPT_MAX {
+        for _ in 0..SWEEP_ROWS_MAX {
             match self.items.front() {
                 Some(oldest) if oldest.at_ms < before_ms => self.drop_oldest(records),
                 _ => return,

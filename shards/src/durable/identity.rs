@@ -36,10 +36,10 @@ pub const ROLES_MAX: usize = 16_384;
 
 /// The working copy. Lives on the Raft core.
 #[derive(Debug, Default)]
-pub(super) struct Identity {
+pub(super) struct IdentityState {
     pub(super) working: Identities,
     /// It has changes that are not published to readers yet.
-    pub(super) touched: bool,
+    pub(super) is_dirty: bool,
 }
 
 /// First byte of a key: the type of the record.
@@ -51,7 +51,7 @@ fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandReply {
     CommandReply::rejected(Code::InvalidParam, text)
 }
 
-impl ResourceKind for Identity {
+impl ResourceKind for IdentityState {
     const TABLES: &[Table] = &[Table::Identity];
     const OPCODES: &[u8] = &[opcode::IDENTITY];
     const MIN_VERSION: u16 = 1;
@@ -77,7 +77,7 @@ impl ResourceKind for Identity {
             IdentityChange::AddPermission { role, resource, action } => {
                 self.add_permission(role, resource, action, records)
             }
-            IdentityChange::RemovePermission { role, resource, rights: action } => {
+            IdentityChange::RemovePermission { role, resource, action } => {
                 self.remove_permission(role, resource, action, records);
                 Ok(())
             }
@@ -106,7 +106,7 @@ impl ResourceKind for Identity {
         let mut key = Reader::new(key);
         let mut value = record::read_value(value)?;
         let kind = key.u8()?;
-        self.touched = true;
+        self.is_dirty = true;
         match kind {
             USER => {
                 let name: Arc<str> = key.text()?.into();
@@ -129,11 +129,11 @@ impl ResourceKind for Identity {
     }
 
     fn clear(&mut self) {
-        *self = Self { touched: true, ..Self::default() };
+        *self = Self { is_dirty: true, ..Self::default() };
     }
 
     fn publish(&mut self, cx: &mut ApplyContext) {
-        if std::mem::take(&mut self.touched) {
+        if std::mem::take(&mut self.is_dirty) {
             cx.tables.identities().publish(&self.working);
         }
     }
@@ -162,7 +162,7 @@ impl ResourceKind for Identity {
     }
 }
 
-impl Identity {
+impl IdentityState {
     /// The name in the key of a record, and whether it is a user's; otherwise it is a role's.
     pub(super) fn read_key(key: &[u8]) -> Result<(bool, &str), DecodeError> {
         let mut key = Reader::new(key);
@@ -182,11 +182,11 @@ impl Identity {
         }
         records.push(record::put(Table::Identity, key(USER, name), value));
         self.working.users.insert(name.into(), Arc::new(user));
-        self.touched = true;
+        self.is_dirty = true;
     }
 
     fn put_permissions(&mut self, role: &str, rows: Vec<Permission>, records: &mut Vec<Record>) {
-        self.touched = true;
+        self.is_dirty = true;
         if rows.is_empty() {
             self.working.permissions.remove(role);
             records.push(record::delete(Table::Identity, key(ROLE, role)));
@@ -231,7 +231,7 @@ impl PermissionAction {
     }
 }
 
-impl Identity {
+impl IdentityState {
     fn first_administrator(
         &mut self,
         hash: &str,
@@ -285,7 +285,7 @@ impl Identity {
             return Err(invalid(format!("cannot delete admin: {name}")));
         }
         self.working.users.remove(name);
-        self.touched = true;
+        self.is_dirty = true;
         records.push(record::delete(Table::Identity, key(USER, name)));
         Ok(())
     }
@@ -395,7 +395,7 @@ impl Identity {
         value.bytes(offered);
         records.push(record::put(Table::Identity, Bytes::from_static(&[SIGNING_KEY]), value));
         self.working.signing_key = Some(SigningKey(offered.into()));
-        self.touched = true;
+        self.is_dirty = true;
     }
 }
 

@@ -102,7 +102,7 @@ kinds! {
     switches: switches::SwitchState,
     configs: configs::Configs,
     namespaces: namespace::Namespaces,
-    identity: identity::Identity,
+    identity: identity::IdentityState,
     version: version::ClusterVersion,
     locks: locks::Locks,
 }

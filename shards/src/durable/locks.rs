@@ -17,15 +17,15 @@ use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::record::{put, read_value, value};
 use crate::durable::{Record, Table};
 use bytes::Bytes;
-use change::{Acquire, Operation, Outcome, Target};
+use change::{Acquire, LockOperation, LockOutcome, LockTarget};
 use claim::{Api, Claim, LockKey, LockType, Session};
-use table::{LockTable, Select};
+use table::{ClaimSelector, LockTable};
 
 /// How long a free lock is reserved for a Nacos waiter. Java's `LockService` polls every 2 s. Part
 /// of the replicated behaviour: changing it needs a new cluster version.
 pub const OFFER_MS: u32 = 5_000;
 
-/// The key of the [`Header`]. Keys of claims begin with their lock type, which is never 0.
+/// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
 
 /// Later times do not raise tokens further, which keeps them exact in a JSON number.
@@ -33,7 +33,7 @@ const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
 /// The state that does not belong to one lock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Header {
+pub struct LockHeader {
     /// The highest fencing token, waiter number or version so far.
     pub counter: u64,
     /// [`Acquire::cluster`] of the last acquisition; 0 before the first.
@@ -44,23 +44,23 @@ pub struct Header {
 
 /// A change that the node of a waiter's session must act on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Event {
+pub enum LockEvent {
     /// A waiter of the typed API has become the holder.
-    Granted { session: Session, outcome: Outcome },
+    Granted { session: Session, outcome: LockOutcome },
     /// The lock is reserved for a Nacos waiter, whose claim now has this version.
     Offered { session: Session, key: LockKey, owner: Box<str>, version: u64 },
 }
 
 #[derive(Debug, Default)]
 pub struct Locks {
-    header: Header,
+    header: LockHeader,
     table: LockTable,
     /// The events since the last publication.
-    pub(super) events: Vec<Event>,
+    pub(super) events: Vec<LockEvent>,
 }
 
 impl Locks {
-    pub fn header(&self) -> Header {
+    pub fn header(&self) -> LockHeader {
         self.header
     }
 
@@ -77,29 +77,29 @@ struct Transaction<'a> {
 }
 
 impl Transaction<'_> {
-    fn apply(&mut self, operation: &Operation<'_>) -> Outcome {
+    fn apply(&mut self, operation: &LockOperation<'_>) -> LockOutcome {
         match *operation {
-            Operation::Acquire(ref acquire) => self.acquire(acquire),
-            Operation::Renew { target, token, lease_ms, session } => {
+            LockOperation::Acquire(ref acquire) => self.acquire(acquire),
+            LockOperation::Renew { target, token, lease_ms, session } => {
                 let key = target.key();
                 match self.take_holder(&key, target.owner, token) {
                     Some(holder) => self.hold(&key, Claim { session, ..holder }, lease_ms),
-                    None => Outcome::NotFound,
+                    None => LockOutcome::NotFound,
                 }
             }
-            Operation::Release { target, token, api } => self.release(target, token, api),
-            Operation::CancelWait { target } => {
-                self.remove(&target.key(), Select::Waiter { owner: target.owner })
+            LockOperation::Release { target, token, api } => self.release(target, token, api),
+            LockOperation::CancelWait { target } => {
+                self.remove(&target.key(), ClaimSelector::Waiter { owner: target.owner })
             }
-            Operation::EndSession { session } => self.end_session(session),
-            Operation::Expire { version } => match self.locks.table.key_of(version).cloned() {
-                Some(key) => self.remove(&key, Select::Version(version)),
-                None => Outcome::NotFound,
+            LockOperation::EndSession { session } => self.end_session(session),
+            LockOperation::Expire { version } => match self.locks.table.key_of(version).cloned() {
+                Some(key) => self.remove(&key, ClaimSelector::Version(version)),
+                None => LockOutcome::NotFound,
             },
         }
     }
 
-    fn acquire(&mut self, acquire: &Acquire<'_>) -> Outcome {
+    fn acquire(&mut self, acquire: &Acquire<'_>) -> LockOutcome {
         let (key, owner) = (acquire.target.key(), acquire.target.owner);
         self.locks.header.cluster = acquire.cluster;
         let lock = self.locks.table.get(&key);
@@ -111,17 +111,17 @@ impl Transaction<'_> {
         }
         let is_next = is_free && (waiters == 0 || position == Some(0));
         match position {
-            None if acquire.is_refresh() => return Outcome::NotFound,
-            _ if !is_next && acquire.queue_ms == 0 => return Outcome::Busy,
+            None if acquire.is_refresh() => return LockOutcome::NotFound,
+            _ if !is_next && acquire.queue_ms == 0 => return LockOutcome::Busy,
             None if self.locks.table.claims() >= acquire.claims_max as usize => {
-                return Outcome::TooManyClaims;
+                return LockOutcome::TooManyClaims;
             }
             None if !is_next && waiters >= acquire.waiters_max as usize => {
-                return Outcome::TooManyWaiters;
+                return LockOutcome::TooManyWaiters;
             }
             _ => {}
         }
-        let queued = self.take(&key, Select::Waiter { owner });
+        let queued = self.take(&key, ClaimSelector::Waiter { owner });
         let (number, since_ms) =
             queued.map_or_else(|| (self.next_number(), self.at_ms), |it| (it.number, it.since_ms));
         let claim = Claim {
@@ -140,7 +140,7 @@ impl Transaction<'_> {
         };
         match is_next {
             true => self.grant(&key, claim),
-            false => Outcome::Queued { position: self.put(&key, claim) as u32 },
+            false => LockOutcome::Queued { position: self.put(&key, claim) as u32 },
         }
     }
 
@@ -150,7 +150,7 @@ impl Transaction<'_> {
         key: &LockKey,
         acquire: &Acquire<'_>,
         is_queued: bool,
-    ) -> Option<Outcome> {
+    ) -> Option<LockOutcome> {
         let holder =
             self.locks.table.holder(key).filter(|it| *it.owner == *acquire.target.owner)?;
         let (is_duplicate, session) = match acquire.api {
@@ -166,18 +166,18 @@ impl Transaction<'_> {
         if !is_duplicate && key.lock_type != LockType::Reentrant {
             return None;
         }
-        let holder = self.take(key, Select::Holder)?;
+        let holder = self.take(key, ClaimSelector::Holder)?;
         let hold_count = holder.hold_count.saturating_add((!is_duplicate).into());
         Some(self.hold(key, Claim { session, hold_count, ..holder }, acquire.lease_ms))
     }
 
-    fn release(&mut self, target: Target<'_>, token: u64, api: Api) -> Outcome {
+    fn release(&mut self, target: LockTarget<'_>, token: u64, api: Api) -> LockOutcome {
         let key = target.key();
         let Some(holder) = self.take_holder(&key, target.owner, token) else {
             if api == Api::Typed && token == 0 {
-                self.remove(&key, Select::Waiter { owner: target.owner });
+                self.remove(&key, ClaimSelector::Waiter { owner: target.owner });
             }
-            return Outcome::NotFound;
+            return LockOutcome::NotFound;
         };
         let hold_count = if api == Api::Nacos { holder.hold_count - 1 } else { 0 };
         if hold_count > 0 {
@@ -185,28 +185,28 @@ impl Transaction<'_> {
             self.locks.table.put(&key, Claim { hold_count, ..holder }, self.records);
         }
         self.advance(&key);
-        Outcome::Released { hold_count }
+        LockOutcome::Released { hold_count }
     }
 
-    fn end_session(&mut self, session: Session) -> Outcome {
+    fn end_session(&mut self, session: Session) -> LockOutcome {
         // No lock advances until all claims are gone, or it could pass to the same session.
         let mut keys = Vec::new();
         for version in self.locks.table.session_versions(session) {
             if let Some(key) = self.locks.table.key_of(version).cloned() {
-                self.take(&key, Select::Version(version));
+                self.take(&key, ClaimSelector::Version(version));
                 keys.push(key);
             }
         }
         keys.iter().for_each(|key| self.advance(key));
-        if keys.is_empty() { Outcome::NotFound } else { Outcome::Removed }
+        if keys.is_empty() { LockOutcome::NotFound } else { LockOutcome::Removed }
     }
 
-    fn remove(&mut self, key: &LockKey, select: Select<'_>) -> Outcome {
+    fn remove(&mut self, key: &LockKey, select: ClaimSelector<'_>) -> LockOutcome {
         if self.take(key, select).is_none() {
-            return Outcome::NotFound;
+            return LockOutcome::NotFound;
         }
         self.advance(key);
-        Outcome::Removed
+        LockOutcome::Removed
     }
 
     /// Grants or offers a free lock to its first waiter.
@@ -215,21 +215,21 @@ impl Transaction<'_> {
         if free.and_then(|lock| lock.waiters.front()).is_none_or(|first| first.is_offered) {
             return;
         }
-        let Some(first) = self.take(key, Select::FirstWaiter) else { return };
+        let Some(first) = self.take(key, ClaimSelector::FirstWaiter) else { return };
         let session = first.session;
         let event = match first.api {
-            Api::Typed => Event::Granted { session, outcome: self.grant(key, first) },
+            Api::Typed => LockEvent::Granted { session, outcome: self.grant(key, first) },
             Api::Nacos => {
                 let owner = first.owner.clone();
                 self.put(key, Claim { is_offered: true, timeout_ms: OFFER_MS, ..first });
                 let version = self.locks.header.counter;
-                Event::Offered { session, key: key.clone(), owner, version }
+                LockEvent::Offered { session, key: key.clone(), owner, version }
             }
         };
         self.locks.events.push(event);
     }
 
-    fn grant(&mut self, key: &LockKey, waiter: Claim) -> Outcome {
+    fn grant(&mut self, key: &LockKey, waiter: Claim) -> LockOutcome {
         // A restore sets the counter back, but not the clock.
         let floor = self.at_ms.min(TOKEN_CLOCK_MS_MAX) * 1_000;
         self.locks.header.counter = self.locks.header.counter.max(floor);
@@ -239,22 +239,22 @@ impl Transaction<'_> {
 
     /// Stores the holder and restarts its lease. The lease never gets shorter: a delayed request
     /// must not end it before the time that a later response has promised.
-    fn hold(&mut self, key: &LockKey, holder: Claim, lease_ms: u32) -> Outcome {
+    fn hold(&mut self, key: &LockKey, holder: Claim, lease_ms: u32) -> LockOutcome {
         let lease_ms = holder.lease_ms.max(lease_ms);
         let header = &mut self.locks.header;
         header.longest_lease_ms = header.longest_lease_ms.max(lease_ms);
         let (token, hold_count) = (holder.number, holder.hold_count);
         self.put(key, Claim { lease_ms, timeout_ms: lease_ms, ..holder });
-        Outcome::Held { token, hold_count, lease_ms }
+        LockOutcome::Held { token, hold_count, lease_ms }
     }
 
     fn take_holder(&mut self, key: &LockKey, owner: &str, token: u64) -> Option<Claim> {
         let holder = self.locks.table.holder(key)?;
         let is_match = *holder.owner == *owner && (token == 0 || token == holder.number);
-        is_match.then(|| self.take(key, Select::Holder))?
+        is_match.then(|| self.take(key, ClaimSelector::Holder))?
     }
 
-    fn take(&mut self, key: &LockKey, select: Select<'_>) -> Option<Claim> {
+    fn take(&mut self, key: &LockKey, select: ClaimSelector<'_>) -> Option<Claim> {
         self.locks.table.take(key, select, self.records)
     }
 
@@ -270,7 +270,7 @@ impl Transaction<'_> {
     }
 }
 
-impl Header {
+impl LockHeader {
     fn record(self) -> Record {
         let mut writer = value(24);
         writer.u64(self.counter);
@@ -317,7 +317,7 @@ impl ResourceKind for Locks {
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         if key == HEADER_KEY {
-            self.header = Header::read_record(value)?;
+            self.header = LockHeader::read_record(value)?;
         } else {
             let (key, claim) = Claim::read_record(key, value)?;
             self.table.insert(&key, claim);

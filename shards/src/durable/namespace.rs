@@ -40,7 +40,6 @@ impl Namespaces {
         self.0.is_empty()
     }
 
-    /// Sets a namespace, or removes it.
     pub(super) fn set(&mut self, id: Box<str>, namespace: Option<Namespace>) {
         match namespace {
             Some(namespace) => _ = self.0.insert(id, namespace),

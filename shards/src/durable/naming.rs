@@ -43,7 +43,6 @@ pub struct ServiceRef<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EncodedInstance<'a>(pub &'a [u8]);
 
-/// The settings of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettingsDraft<'a> {
     /// The bits of an `f32`.
@@ -54,7 +53,6 @@ pub struct SettingsDraft<'a> {
     pub selector: &'a str,
 }
 
-/// The settings of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClusterDraft<'a> {
     pub name: &'a str,
@@ -100,7 +98,6 @@ pub struct HealthChanges<'a>(&'a [u8]);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceRefs<'a>(&'a [u8]);
 
-/// A change of one instance's health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HealthChange<'a> {
     pub service: ServiceRef<'a>,
@@ -136,13 +133,14 @@ impl<'a> ServiceRef<'a> {
     }
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let named =
+        let service_ref =
             Self { namespace: reader.text()?, group: reader.text()?, service: reader.text()? };
-        let longest = named.namespace.len().max(named.group.len()).max(named.service.len());
+        let longest =
+            service_ref.namespace.len().max(service_ref.group.len()).max(service_ref.service.len());
         if longest > NAME_PART_BYTES_MAX {
             return Err(INVALID_SERVICE_NAME);
         }
-        Ok(named)
+        Ok(service_ref)
     }
 }
 
@@ -341,7 +339,6 @@ pub(crate) fn write_override_values(
 /// Weight, enabled and metadata, as in [`write_override_values`].
 type OverrideValues<'a> = (Option<u64>, Option<bool>, Option<&'a str>);
 
-/// Decodes the fields from [`write_override_values`].
 pub(crate) fn read_override_values<'a>(
     reader: &mut Reader<'a>,
 ) -> Result<OverrideValues<'a>, DecodeError> {
@@ -436,11 +433,11 @@ impl<'a> NamingChange<'a> {
         let service = ServiceRef::read(reader)?;
         Ok(match kind {
             1 => {
-                let form = reader.bytes()?;
-                let mut instance = Reader::new(form);
+                let encoded = reader.bytes()?;
+                let mut instance = Reader::new(encoded);
                 Host::decode(&mut instance)?;
                 instance.finish()?;
-                NamingChange::Register { service, instance: EncodedInstance(form) }
+                NamingChange::Register { service, instance: EncodedInstance(encoded) }
             }
             2 => {
                 let (ip, port) = read_address(reader)?;

@@ -1,7 +1,7 @@
 //! The store's view of the owners of AI resources. `src/ai/README.md` has the record's format.
 
 use crate::auth::private::{Claim, DataIds, PrivateConfigs};
-use crate::auth::resource::Kind;
+use crate::auth::resource::ResourceKind;
 use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
 use crate::config::layout;
@@ -107,11 +107,13 @@ fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
     let claim = |kind, group: &str, data_ids| {
         Arc::new(Claim { kind, group: group.into(), data_ids, owner: owner.clone() })
     };
-    let mut claims: Vec<_> =
-        keys.into_iter().map(|(group, data_ids)| claim(Kind::Config, &group, data_ids)).collect();
+    let mut claims: Vec<_> = keys
+        .into_iter()
+        .map(|(group, data_ids)| claim(ResourceKind::Config, &group, data_ids))
+        .collect();
     if kind == "mcp" && !claims.is_empty() {
         let services = DataIds::Pattern { prefix: format!("{name}::"), suffix: String::new() };
-        claims.push(claim(Kind::Naming, MCP_SERVICE_GROUP, services));
+        claims.push(claim(ResourceKind::Naming, MCP_SERVICE_GROUP, services));
     }
     (!claims.is_empty()).then_some(claims)
 }

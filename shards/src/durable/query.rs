@@ -7,7 +7,7 @@ use crate::config::details::PackedDetails;
 use crate::config::entry::Entry;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::durable::baseline::{Sources, Unsupported};
+use crate::durable::baseline::{BaselinesUnsupported, Sources};
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
 use crate::durable::history::{ContentLocation, Operation};
@@ -18,7 +18,6 @@ use crate::key::{ConfigKey, PUBLIC};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// One query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StateQuery {
     /// A page of a config's history, newest first, without contents.
@@ -76,7 +75,6 @@ impl StateQuery {
     }
 }
 
-/// The reply to a query.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StateReply {
     Page {
@@ -91,7 +89,7 @@ pub enum StateReply {
     /// By id, `public` first. Each with its number of formal configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
-    Baselines(Result<Sources, Unsupported>),
+    Baselines(Result<Sources, BaselinesUnsupported>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     Current,
     /// The rows cannot be read now.
@@ -109,7 +107,6 @@ pub enum OlderRows {
     Unsearched,
 }
 
-/// One row of history.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HistoryRow {
     pub number: u64,
@@ -145,16 +142,12 @@ impl HistoryRow {
         ConfigClass::new(self.key.name().group, self.key.name().data_id, self.details.get().tags)
     }
 
-    /// The key of the row's record.
     pub fn key(number: u64) -> Bytes {
         record::history_key(number)
     }
 
     /// Decodes a row's record of [`Table::History`](crate::durable::Table::History), with the
     /// content if the record contains it.
-    ///
-    /// # Errors
-    /// The record is invalid.
     pub fn read(number: u64, value: &[u8], with_content: bool) -> Result<Self, DecodeError> {
         let (row, location, _) = record::read_history(value)?;
         let gray = |(name, rule): (&str, Rule<'_>)| HistoryGray {
@@ -182,9 +175,6 @@ impl HistoryRow {
     }
 
     /// Decodes a row's record of `Table::HistoryRow`: the content.
-    ///
-    /// # Errors
-    /// The record is invalid.
     pub fn read_content(value: &[u8]) -> Result<String, DecodeError> {
         record::read_content(value).map(str::to_owned)
     }
@@ -334,12 +324,12 @@ mod tests {
 
     #[test]
     fn pages_are_newest_first_and_rows_belong_to_their_config() {
-        let mut centre = ConfigFixture::new(Settings::default());
+        let mut fixture = ConfigFixture::new(Settings::default());
         for content in ["one", "two", "three"] {
-            centre.publish("a", content);
+            fixture.publish("a", content);
         }
-        centre.publish("b", "other");
-        let state = &centre.state;
+        fixture.publish("b", "other");
+        let state = &fixture.state;
         let page = |number, size| numbers(state, &StateQuery::Page { key: key(), number, size });
         assert_eq!(page(1, 2), (3, vec![3, 2]));
         assert_eq!(page(2, 2), (3, vec![1]));
@@ -351,14 +341,14 @@ mod tests {
 
     #[test]
     fn recent_changes_are_filtered_by_namespace() {
-        let mut centre = ConfigFixture::new(Settings::default());
+        let mut fixture = ConfigFixture::new(Settings::default());
         for (name, content) in [("a", "1"), ("b", "1"), ("a", "2")] {
-            centre.publish(name, content);
+            fixture.publish(name, content);
         }
         let recent = |namespace: &str, size| {
             let namespace = namespace.into();
             numbers(
-                &centre.state,
+                &fixture.state,
                 &StateQuery::Recent { namespace, deleted: false, before: u64::MAX, size },
             )
             .1
@@ -369,11 +359,11 @@ mod tests {
 
     #[test]
     fn a_search_for_recent_changes_continues_where_it_ended() {
-        let mut centre = ConfigFixture::new(Settings::default());
+        let mut fixture = ConfigFixture::new(Settings::default());
         for name in ["a", "b", "c"] {
-            centre.publish(name, "1");
+            fixture.publish(name, "1");
         }
-        let history = centre.state.history();
+        let history = fixture.state.history();
         let recent = |before| history.recent("public", (before, 2), |_, _| true);
         assert_eq!((recent(u64::MAX), recent(2)), ((vec![3, 2], Some(2)), (vec![1], None)));
         assert_eq!(history.excess_before_ms(10_000), None);
@@ -382,24 +372,24 @@ mod tests {
 
     #[test]
     fn deleted_configs_are_found_by_their_last_row() {
-        let mut centre = ConfigFixture::new(Settings::default());
-        let deleted = |centre: &ConfigFixture, size| {
+        let mut fixture = ConfigFixture::new(Settings::default());
+        let deleted = |fixture: &ConfigFixture, size| {
             let namespace = "public".into();
             numbers(
-                &centre.state,
+                &fixture.state,
                 &StateQuery::Recent { namespace, deleted: true, before: u64::MAX, size },
             )
             .1
         };
         for name in ["a", "b", "c"] {
-            centre.publish(name, "1");
+            fixture.publish(name, "1");
         }
-        assert!(deleted(&centre, 9).is_empty());
+        assert!(deleted(&fixture, 9).is_empty());
         for name in ["a", "b", "c"] {
-            centre.remove(name);
+            fixture.remove(name);
         }
-        centre.publish("b", "2");
-        assert_eq!((deleted(&centre, 9), deleted(&centre, 1)), (vec![6, 4], vec![6]));
+        fixture.publish("b", "2");
+        assert_eq!((deleted(&fixture, 9), deleted(&fixture, 1)), (vec![6, 4], vec![6]));
     }
 
     #[test]
@@ -454,9 +444,9 @@ mod tests {
         else {
             panic!("known")
         };
-        let shown: Vec<_> =
-            all.iter().map(|(id, space, count)| (&**id, &*space.name, *count)).collect();
-        assert_eq!(shown, [("public", "public", 0), ("dev", "n", 0)]);
+        let summary: Vec<_> =
+            all.iter().map(|(id, namespace, count)| (&**id, &*namespace.name, *count)).collect();
+        assert_eq!(summary, [("public", "public", 0), ("dev", "n", 0)]);
         let query = StateQuery::Capacity { scope: Scope::Group, id: "g".into() };
         assert_eq!(state.lookup(&query), Lookup::StateReply(StateReply::Capacity(None)));
     }

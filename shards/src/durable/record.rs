@@ -7,7 +7,7 @@ use crate::config::entry::{Gray, Variant, VariantDraft};
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::durable::command::{read_name, write_name};
-use crate::durable::history::{ContentLocation, Operation, Row, Weight};
+use crate::durable::history::{ContentLocation, Operation, Row, RowSize};
 use crate::durable::{Record, Table};
 use crate::key::ConfigName;
 use bytes::Bytes;
@@ -40,17 +40,14 @@ pub fn read_value(bytes: &[u8]) -> Result<Reader<'_>, DecodeError> {
     }
 }
 
-/// A record with a value.
 pub fn put(table: Table, key: Bytes, value: Writer) -> Record {
     Record { table, key, value: Some(value.finish().into()) }
 }
 
-/// A deleted record.
 pub fn delete(table: Table, key: Bytes) -> Record {
     Record { table, key, value: None }
 }
 
-/// Key of a formal config.
 pub fn config_key(name: ConfigName<'_>) -> Bytes {
     let bytes = name.data_id.len() + name.group.len() + name.namespace.len() + 9;
     let mut writer = Writer::with_capacity(bytes);
@@ -66,7 +63,6 @@ pub fn gray_key(name: ConfigName<'_>, gray: &str) -> Bytes {
     writer.finish().into()
 }
 
-/// Decodes the key from [`config_key`].
 pub fn read_config_key(key: &[u8]) -> Result<ConfigName<'_>, DecodeError> {
     let mut reader = Reader::new(key);
     let name = read_name(&mut reader)?;
@@ -74,7 +70,6 @@ pub fn read_config_key(key: &[u8]) -> Result<ConfigName<'_>, DecodeError> {
     Ok(name)
 }
 
-/// Decodes the key from [`gray_key`].
 pub fn read_gray_key(key: &[u8]) -> Result<(ConfigName<'_>, &str), DecodeError> {
     let mut reader = Reader::new(key);
     let name = read_name(&mut reader)?;
@@ -114,14 +109,12 @@ fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeErr
     Ok(VariantDraft { content: reader.text()?, ..header })
 }
 
-/// The record of a formal config.
 pub fn config(name: ConfigName<'_>, draft: &VariantDraft<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 128);
     write_draft(draft, &mut writer);
     put(Table::Config, config_key(name), writer)
 }
 
-/// Decodes the value of [`config`].
 pub fn read_config(value: &[u8]) -> Result<Variant, DecodeError> {
     let mut reader = read_value(value)?;
     let draft = read_draft(&mut reader)?;
@@ -129,7 +122,6 @@ pub fn read_config(value: &[u8]) -> Result<Variant, DecodeError> {
     Ok(Variant::new(&draft, None))
 }
 
-/// The record of a gray variant.
 pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &VariantDraft<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 192);
     rule.write(&mut writer);
@@ -137,7 +129,6 @@ pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &VariantDra
     put(Table::Gray, gray_key(name, gray), writer)
 }
 
-/// Decodes the value of [`gray`].
 pub fn read_gray(name: &str, value: &[u8]) -> Result<Gray, DecodeError> {
     let mut reader = read_value(value)?;
     let rule = Rule::read(&mut reader)?;
@@ -151,7 +142,6 @@ pub fn history_key(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-/// Decodes the key from [`history_key`].
 pub fn read_history_key(key: &[u8]) -> Result<u64, DecodeError> {
     let key = key.try_into().map_err(|_| "a history key that is not a number")?;
     Ok(u64::from_be_bytes(key))
@@ -159,7 +149,7 @@ pub fn read_history_key(key: &[u8]) -> Result<u64, DecodeError> {
 
 /// The records of a history row: the row itself, and its content unless that is stored elsewhere.
 /// Also returns its weight.
-pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, Weight) {
+pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) {
     let draft = &row.draft;
     let mut writer = Writer::with_capacity(draft.details.schema.len() + row.comment.len() + 256);
     writer.u8(if row.comment.is_empty() { HISTORY_VERSION } else { COMMENTED_HISTORY_VERSION });
@@ -201,15 +191,15 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, Weight) {
 }
 
 /// The weight of a row: the bytes of its records.
-fn row_size(row: &[u8], content_bytes: Option<usize>) -> Weight {
+fn row_size(row: &[u8], content_bytes: Option<usize>) -> RowSize {
     const KEY_BYTES: usize = size_of::<u64>();
     let content_size = content_bytes.map_or(0, |content| KEY_BYTES + 1 + content);
-    Weight::new(KEY_BYTES + row.len() + content_size, content_bytes.is_some())
+    RowSize::new(KEY_BYTES + row.len() + content_size, content_bytes.is_some())
 }
 
 /// Decodes the record of a history row. Returns the row, where its content is, and its weight. The
 /// row's content is empty unless it is in this record.
-pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), DecodeError> {
+pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, RowSize), DecodeError> {
     let mut reader = Reader::new(value);
     let version = reader.u8()?;
     if !matches!(version, VERSION | HISTORY_VERSION | COMMENTED_HISTORY_VERSION) {
@@ -250,7 +240,6 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
     Ok((row, location, row_size(value, content_bytes)))
 }
 
-/// Decodes the record of a row's content.
 pub fn read_content(value: &[u8]) -> Result<&str, DecodeError> {
     let reader = read_value(value)?;
     std::str::from_utf8(reader.rest()).map_err(|_| "invalid UTF-8")
@@ -263,7 +252,6 @@ pub fn revision(revision: u64) -> Record {
     put(Table::Global, Bytes::from_static(REVISION_KEY), writer)
 }
 
-/// Decodes the record of the revision.
 pub fn read_revision(value: &[u8]) -> Result<u64, DecodeError> {
     let mut reader = read_value(value)?;
     let revision = reader.u64()?;

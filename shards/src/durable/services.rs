@@ -173,12 +173,12 @@ impl Services {
                 }
                 self.explicit += 1;
             }
-            record::Metadata::Instance(service, over) => {
+            record::Metadata::Instance(service, instance_override) => {
                 let draft = self.draft(&service);
-                let Override { ip, port, cluster, .. } = &over;
+                let Override { ip, port, cluster, .. } = &instance_override;
                 match replicated::find_override(&draft.overrides, ip, *port, cluster) {
                     Ok(_) => return Err("a duplicate override"),
-                    Err(at) => draft.overrides.insert(at, Arc::new(over)),
+                    Err(at) => draft.overrides.insert(at, Arc::new(instance_override)),
                 }
                 self.overrides += 1;
             }

@@ -77,22 +77,22 @@ impl ReplicatedState {
         self.kinds.configs.take_changes(self.cx.scope)
     }
 
-    /// Call before [`ReplicatedState::publish`], which clears them. Returns who removed which
-    /// configs.
+    /// Call before [`ReplicatedState::publish`], which clears them. Returns the removed configs
+    /// with their authors.
     pub fn take_removals(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
     }
 
     /// Call before [`ReplicatedState::publish`], which clears them. Returns the grants and offers
     /// to waiters.
-    pub fn take_lock_events(&mut self) -> Vec<locks::Event> {
+    pub fn take_lock_events(&mut self) -> Vec<locks::LockEvent> {
         std::mem::take(&mut self.kinds.locks.events)
     }
 
     /// Call after [`ReplicatedState::publish`] or [`ReplicatedState::loaded`]. Returns the slots in
     /// which services changed, whose owner cores must be notified. The next call returns none of
     /// them again.
-    pub fn touched_slots(&mut self) -> Arc<[u32]> {
+    pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
         self.kinds.services.take_touched()
     }
 
@@ -104,9 +104,6 @@ impl ReplicatedState {
     }
 
     /// Replaces what readers see of one record, and frees its old content.
-    ///
-    /// # Errors
-    /// As [`ReplicatedState::load`].
     pub fn preload(&mut self, record: &Record) -> Result<(), RecordError> {
         let Record { table, key, value } = record;
         let value = value.as_deref().unwrap_or_default();
@@ -149,7 +146,6 @@ impl ReplicatedState {
         self.publish()
     }
 
-    /// The tables that readers see.
     pub fn tables(&self) -> &Arc<Tables> {
         &self.cx.tables
     }

@@ -13,7 +13,7 @@ use crate::durable::answer::CommandReply;
 use crate::durable::capacity::Capacity;
 use crate::durable::command::{Command, Scope};
 use crate::durable::configs::Configs;
-use crate::durable::identity::Identity;
+use crate::durable::identity::IdentityState;
 use crate::durable::kind::ApplyContext;
 use crate::durable::namespace::Namespace;
 use crate::durable::query::HistoryRow;
@@ -98,7 +98,7 @@ impl ReplicatedState {
             }
             StoredRow::User { name, user } => {
                 let users = &mut self.kinds.identity.working.users;
-                self.kinds.identity.touched |=
+                self.kinds.identity.is_dirty |=
                     users.get(&*name).map(|current| &**current) != user.as_ref();
                 match user {
                     Some(user) => _ = users.insert((&*name).into(), Arc::new(user)),
@@ -108,7 +108,7 @@ impl ReplicatedState {
             StoredRow::Role { name, permissions } => {
                 let roles = &mut self.kinds.identity.working.permissions;
                 let current = roles.get(&*name).map_or(&[][..], |current| current);
-                self.kinds.identity.touched |= *current != *permissions;
+                self.kinds.identity.is_dirty |= *current != *permissions;
                 match permissions.is_empty() {
                     true => _ = roles.remove(&*name),
                     false => _ = roles.insert((&*name).into(), Arc::new(permissions)),
@@ -121,7 +121,7 @@ impl ReplicatedState {
     pub fn copy_signing_key(&mut self, log: &Identities) {
         if self.kinds.identity.working.signing_key != log.signing_key {
             self.kinds.identity.working.signing_key.clone_from(&log.signing_key);
-            self.kinds.identity.touched = true;
+            self.kinds.identity.is_dirty = true;
         }
     }
 }
@@ -142,10 +142,10 @@ impl Configs {
             return;
         }
         let md5 = |variant: Option<&Variant>| variant.map(|variant| variant.md5);
-        let seen = |gray: &Gray| gray.variant.md5;
+        let gray_md5 = |gray: &Gray| gray.variant.md5;
         let same_grays = old_grays.len() == grays.len()
             && old_grays.iter().zip(&grays).all(|(old, new)| {
-                (seen(old), &old.name, old.rule()) == (seen(new), &new.name, new.rule())
+                (gray_md5(old), &old.name, old.rule()) == (gray_md5(new), &new.name, new.rule())
             });
         let notifies = md5(old_formal) != md5(formal.as_ref()) || !same_grays;
         let existed = old_formal.is_some();
@@ -262,7 +262,7 @@ impl ScratchState {
             }
         }
         for row in &mut history {
-            self.complete(row);
+            self.fill_content(row);
         }
         Ok((rows, history))
     }
@@ -277,7 +277,7 @@ impl ScratchState {
     }
 
     /// Fills in the content of an insert's row, which is stored only with the config.
-    fn complete(&self, row: &mut HistoryRow) {
+    fn fill_content(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());
             row.content = entry.and_then(|entry| row.content_in(entry));
@@ -286,7 +286,7 @@ impl ScratchState {
 
     fn identity_row(&self, key: &[u8]) -> Result<StoredRow, DecodeError> {
         let identities = &self.0.kinds.identity.working;
-        Ok(match Identity::read_key(key)? {
+        Ok(match IdentityState::read_key(key)? {
             (true, name) => {
                 let user = identities.users.get(name).map(|user| (**user).clone());
                 StoredRow::User { name: name.into(), user }
@@ -313,7 +313,7 @@ impl ScratchState {
         (configs.baselines, configs.applies) = Default::default();
         configs.capacities = Default::default();
         kinds.namespaces = Default::default();
-        kinds.identity = Identity::default();
+        kinds.identity = IdentityState::default();
         cx.ledger.clear();
     }
 }

@@ -10,35 +10,34 @@ use crate::naming::switches::SwitchValues;
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
-/// The key of their record in [`Table::Global`].
+/// The record's key in [`Table::Global`].
 const KEY: &[u8] = b"switches";
 
 /// The switches that commands have set.
 #[derive(Debug, Default)]
 pub(super) struct SwitchState {
-    sets: SwitchValues,
-    /// There are changes that are not published to readers yet.
-    touched: bool,
+    values: SwitchValues,
+    /// Whether there are changes not yet published to readers.
+    dirty: bool,
 }
 
 impl SwitchState {
-    /// Decodes the record.
     fn read_record(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut reader = read_value(bytes)?;
-        let mut sets = SwitchValues::default();
+        let mut values = SwitchValues::default();
         for _ in 0..reader.u64()? {
-            sets.load(reader.text()?, reader.text()?);
+            values.load(reader.text()?, reader.text()?);
         }
         reader.finish()?;
-        self.sets = sets;
-        self.touched = true;
+        self.values = values;
+        self.dirty = true;
         Ok(())
     }
 
     fn record(&self) -> Record {
         let mut writer = value(64);
-        writer.u64(self.sets.iter().count() as u64);
-        for (entry, value) in self.sets.iter() {
+        writer.u64(self.values.iter().count() as u64);
+        for (entry, value) in self.values.iter() {
             writer.text(entry);
             writer.text(value);
         }
@@ -54,10 +53,10 @@ impl ResourceKind for SwitchState {
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::SetSwitch { entry, value } = command else { return kind::unhandled() };
-        if let Err(error) = self.sets.put(entry, value) {
+        if let Err(error) = self.values.put(entry, value) {
             return CommandReply::rejected(Code::ParameterValidateError, error);
         }
-        self.touched = true;
+        self.dirty = true;
         cx.revision += 1;
         cx.records.push(self.record());
         cx.done()
@@ -77,12 +76,12 @@ impl ResourceKind for SwitchState {
     }
 
     fn clear(&mut self) {
-        *self = Self { touched: true, ..Self::default() };
+        *self = Self { dirty: true, ..Self::default() };
     }
 
     fn publish(&mut self, cx: &mut ApplyContext) {
-        if std::mem::take(&mut self.touched) {
-            cx.tables.switches().publish(&self.sets);
+        if std::mem::take(&mut self.dirty) {
+            cx.tables.switches().publish(&self.values);
         }
     }
 

@@ -28,7 +28,6 @@ pub const BATCHES: u16 = 4;
 /// The first cluster version in which a write can leave no history.
 pub const NO_HISTORY: u16 = 4;
 
-/// The key of the record in [`Table::Cluster`].
 const KEY: &[u8] = b"version";
 
 /// Why this binary cannot apply a committed command.
@@ -45,7 +44,7 @@ pub enum UnsupportedError {
 /// Checks that this binary applies a committed command as its proposer does.
 ///
 /// # Errors
-/// It does not, so the node must halt: skipping the command would make its state diverge.
+/// On error the node must halt: skipping the command would make its state diverge.
 pub fn check_supported(command: &[u8]) -> Result<(), UnsupportedError> {
     match Command::decode(command) {
         Ok(Command::RaiseVersion { version }) if version > SUPPORTED => {
@@ -121,7 +120,6 @@ impl ResourceKind for ClusterVersion {
     }
 }
 
-/// Decodes the record of the cluster version.
 fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
     if key != KEY {
         return Err("unknown key");

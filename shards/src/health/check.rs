@@ -18,7 +18,6 @@ pub struct Check {
     pub probe: Probe,
 }
 
-/// The result of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeOutcome {
     /// The connection was accepted, the response had status 200, or the command succeeded.
@@ -56,14 +55,14 @@ pub enum SkipReason {
     Checker,
 }
 
-/// Counters for the metrics. The first four have current values, the others count since the start.
+/// Values for the metrics. The first four are gauges, the others are counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CheckCounters {
     pub checked: usize,
     /// Instances that are not checked, by [`SkipReason`].
     pub unchecked: [usize; 3],
     pub in_flight: usize,
-    /// Due instances that wait for a free probe.
+    /// Due instances that are waiting for a free probe slot.
     pub waiting: usize,
     /// Probes started, by kind: a connection, a GET request, a gRPC call, a command for MySQL.
     pub connects: u64,
@@ -73,7 +72,7 @@ pub struct CheckCounters {
     pub passed: u64,
     pub failed: u64,
     pub unsent: u64,
-    /// Checks postponed because their host had the maximal number of probes.
+    /// Checks postponed because their host had reached its probe limit.
     pub postponed: u64,
     pub became_healthy: u64,
     pub became_unhealthy: u64,

@@ -20,7 +20,7 @@ const NEVER: &[Network] = &[
     Network::v6([0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254], 128),
 ];
 
-/// A range of addresses.
+/// A CIDR range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     address: IpAddr,
@@ -44,20 +44,20 @@ impl Network {
             None => (text.trim(), None),
         };
         let address: IpAddr = address.parse().ok()?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.map_or(Some(most), |bits| bits.parse().ok())?;
-        (bits <= most).then_some(Self { address, bits })
+        let bits_max = if address.is_ipv4() { 32 } else { 128 };
+        let bits = bits.map_or(Some(bits_max), |bits| bits.parse().ok())?;
+        (bits <= bits_max).then_some(Self { address, bits })
     }
 
     /// Whether the address is in the range. False for addresses of the other family.
     pub fn contains(&self, ip: IpAddr) -> bool {
         match (self.address, ip) {
-            (IpAddr::V4(own), IpAddr::V4(ip)) => {
-                let differing = own.to_bits() ^ ip.to_bits();
+            (IpAddr::V4(network), IpAddr::V4(ip)) => {
+                let differing = network.to_bits() ^ ip.to_bits();
                 differing.checked_shr(32 - u32::from(self.bits)).unwrap_or(0) == 0
             }
-            (IpAddr::V6(own), IpAddr::V6(ip)) => {
-                let differing = own.to_bits() ^ ip.to_bits();
+            (IpAddr::V6(network), IpAddr::V6(ip)) => {
+                let differing = network.to_bits() ^ ip.to_bits();
                 differing.checked_shr(128 - u32::from(self.bits)).unwrap_or(0) == 0
             }
             _ => false,
@@ -75,7 +75,6 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Whether the address may be probed.
     pub fn allows(&self, ip: IpAddr) -> bool {
         let inner = embedded_ipv4(ip);
         let is_forbidden = |ip: IpAddr| NEVER.iter().any(|never| never.contains(ip));

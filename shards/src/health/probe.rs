@@ -8,9 +8,9 @@ use std::sync::Arc;
 pub const PROBE_TEXT_BYTES_MAX: usize = 4_096;
 
 /// Headers that only the probe itself sets.
-const OWN_HEADERS: [&str; 4] = ["connection", "content-length", "transfer-encoding", "upgrade"];
+const RESERVED_HEADERS: [&str; 4] =
+    ["connection", "content-length", "transfer-encoding", "upgrade"];
 
-/// The kind of a probe.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Probe {
     /// Opens a TCP connection.
@@ -54,7 +54,6 @@ impl fmt::Debug for Query {
     }
 }
 
-/// Why the settings of a health checker are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProbeError {
     #[error("healthChecker of type MYSQL requires cmd, such as \"select 1\"")]
@@ -116,7 +115,7 @@ impl Get {
             }
             if name.eq_ignore_ascii_case("host") {
                 get.host = Some(value.into());
-            } else if !OWN_HEADERS.iter().any(|own| name.eq_ignore_ascii_case(own)) {
+            } else if !RESERVED_HEADERS.iter().any(|reserved| name.eq_ignore_ascii_case(reserved)) {
                 lines.extend([name, ": ", value, "\r\n"]);
             }
         }
@@ -142,8 +141,9 @@ fn target(path: &str) -> Result<Box<str>, ProbeError> {
 }
 
 fn is_token(name: &str) -> bool {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-    !name.is_empty() && name.bytes().all(fits)
+    let is_token_char =
+        |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+    !name.is_empty() && name.bytes().all(is_token_char)
 }
 
 #[cfg(test)]
@@ -153,17 +153,17 @@ mod tests {
     #[test]
     fn a_query_has_a_command_and_hides_its_password() {
         let long = "x".repeat(4_096);
-        for (user, password, command, why) in [
+        for (user, password, command, expected) in [
             ("u", "p", " ", "requires cmd"),
             ("u\0", "p", "select 1", "NUL"),
             ("u", "p\0", "select 1", "NUL"),
             ("u", "p", &*long, "exceed 4096 bytes"),
         ] {
             let error = Probe::query(user, password, command).unwrap_err();
-            assert!(error.to_string().contains(why), "{error}");
+            assert!(error.to_string().contains(expected), "{error}");
         }
-        let shown = format!("{:?}", Probe::query("u", "top-secret", "select 1").unwrap());
-        assert!(shown.contains("select 1") && !shown.contains("top-secret"), "{shown}");
+        let debug = format!("{:?}", Probe::query("u", "top-secret", "select 1").unwrap());
+        assert!(debug.contains("select 1") && !debug.contains("top-secret"), "{debug}");
     }
 
     #[test]

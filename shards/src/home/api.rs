@@ -55,11 +55,11 @@ impl HomeState {
         let call = match call {
             Call::Propose(command) => return self.propose_api(ticket, command, turn),
             Call::ReadState(query) => {
-                let durable = self.cx.env.map.raft_core();
-                if !self.cx.env.queues.has_capacity(durable, turn) {
+                let raft_core = self.cx.env.map.raft_core();
+                if !self.cx.env.queues.has_capacity(raft_core, turn) {
                     return Err(CallError::busy("Server is busy, please try again later."));
                 }
-                self.cx.env.queues.send(durable, CoreRequest::ReadState { waiter, query }, turn);
+                self.cx.env.queues.send(raft_core, CoreRequest::ReadState { waiter, query }, turn);
                 return Ok(());
             }
             Call::Lock(call) => return self.lock_api_call(waiter, call, turn),
@@ -85,7 +85,7 @@ impl HomeState {
         Ok(())
     }
 
-    /// Sends a request that names its core.
+    /// Sends a request to the given core.
     fn send_to(
         &mut self,
         core: Core,
@@ -102,22 +102,22 @@ impl HomeState {
 
     /// Handles the response of an owner core: passes it to the caller, or sends the approved
     /// command to the Raft core.
-    pub(crate) fn on_api_reply(&mut self, waiter: Waiter, answer: CallResult, turn: &mut Turn<'_>) {
+    pub(crate) fn on_api_reply(&mut self, waiter: Waiter, result: CallResult, turn: &mut Turn<'_>) {
         if waiter == Waiter::for_verification(self.cx.env.home) {
-            return self.listeners.round_ended(&mut self.cx, &answer);
+            return self.listeners.round_ended(&mut self.cx, &result);
         }
-        let answer = match answer {
+        let result = match result {
             CallResult::Lock(reply) => return self.cx.conns.on_lock_reply(waiter, reply, turn),
             CallResult::Approved(approved) => match self.propose_approved(waiter, approved, turn) {
                 Ok(()) => return,
                 Err(rejection) => CallResult::Rejected(rejection),
             },
-            answer => answer,
+            result => result,
         };
         if let Some(ticket) = waiter.conn.ticket() {
-            return turn.reply(ticket, answer);
+            return turn.reply(ticket, result);
         }
-        match answer {
+        match result {
             CallResult::Rejected(rejection) if rejection.reason == ErrorKind::Busy => {
                 let body =
                     response::naming::typed_error(Kind::PersistentInstance, 503, &rejection.text);
@@ -141,12 +141,12 @@ impl HomeState {
         Approved { purpose, command }: Approved,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let durable = self.cx.env.map.raft_core();
-        if !self.cx.env.queues.has_capacity(durable, turn) {
+        let raft_core = self.cx.env.map.raft_core();
+        if !self.cx.env.queues.has_capacity(raft_core, turn) {
             self.cx.env.counters.rejections.queue_full += 1;
             return Err(CallError::busy("Server is busy, please try again later."));
         }
-        self.cx.env.queues.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        self.cx.env.queues.send(raft_core, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(())
     }
 }
@@ -182,7 +182,7 @@ mod tests {
 
     fn status(effects: &[Effect]) -> (u32, ErrorKind) {
         match effects {
-            [Effect::ApiReply { ticket, answer: CallResult::Rejected(refused) }] => {
+            [Effect::ApiReply { ticket, result: CallResult::Rejected(refused) }] => {
                 (*ticket, refused.reason)
             }
             other => panic!("{other:?}"),
@@ -200,15 +200,15 @@ mod tests {
         };
         assert_eq!(to.0, OWNER);
         let effects =
-            bench.owner_reply(CoreReply::ApiReply { waiter: *waiter, answer: CallResult::Done });
-        assert_eq!(effects, [Effect::ApiReply { ticket: 7, answer: CallResult::Done }]);
+            bench.owner_reply(CoreReply::ApiReply { waiter: *waiter, result: CallResult::Done });
+        assert_eq!(effects, [Effect::ApiReply { ticket: 7, result: CallResult::Done }]);
         // Responses to other requests can go to a ticket, too.
         call(&mut bench, 9, delete());
         let waiter = Waiter::for_ticket(Home(Core(0)), 9);
         let effects =
             bench.owner_reply(CoreReply::Response { waiter, body: response::naming::health() });
         let answer = CallResult::Body(response::naming::health());
-        assert_eq!(effects, [Effect::ApiReply { ticket: 9, answer }]);
+        assert_eq!(effects, [Effect::ApiReply { ticket: 9, result: answer }]);
     }
 
     #[test]
@@ -222,8 +222,8 @@ mod tests {
 
     #[test]
     fn full_queue_rejects_calls_until_a_reply_arrives() {
-        let lanes = QueueLimits { requests_max: 4, requests_reserved: 1, changes_max: 1 };
-        let settings = Settings { queues: Some(lanes), ..Settings::default() };
+        let limits = QueueLimits { requests_max: 4, requests_reserved: 1, changes_max: 1 };
+        let settings = Settings { queues: Some(limits), ..Settings::default() };
         let mut bench = Fixture::new(settings);
         for ticket in 0..3 {
             assert!(matches!(call(&mut bench, ticket, delete())[..], [Effect::CoreRequest { .. }]));
@@ -234,7 +234,7 @@ mod tests {
         assert_eq!(status(&call(&mut bench, 6, delete())), (6, ErrorKind::Busy));
         assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 1);
         let waiter = Waiter::for_ticket(Home(Core(0)), 0);
-        bench.owner_reply(CoreReply::ApiReply { waiter, answer: CallResult::Done });
+        bench.owner_reply(CoreReply::ApiReply { waiter, result: CallResult::Done });
         assert!(matches!(call(&mut bench, 7, delete())[..], [Effect::CoreRequest { .. }]));
     }
 }

@@ -15,7 +15,7 @@ use crate::message::body::Body;
 use crate::message::checked_call::CheckedCall;
 use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
-use crate::message::{CoreRequest, ResponseWriter};
+use crate::message::{CoreRequest, ResponseEncoder};
 use crate::response;
 use crate::response::naming::{GrpcRejection, over_limit};
 use nacre_proto::request::{Kind, Module, Request};
@@ -35,8 +35,8 @@ impl Connections {
         self.respond(waiter, body, turn);
     }
 
-    /// A valid call whose user has no permission (`grpc-protocol.md` 9.1).
-    pub(crate) fn denied(
+    /// Rejects a valid call whose user lacks permission (`grpc-protocol.md` 9.1).
+    pub(crate) fn deny(
         &mut self,
         env: &mut Env,
         waiter: Waiter,
@@ -44,8 +44,8 @@ impl Connections {
         denial: Denial,
         turn: &mut Turn<'_>,
     ) {
-        let Some(connection) = self.registered(env, waiter, turn) else { return };
-        connection.active(turn.run_time_ms);
+        let Some(connection) = self.require_registered(env, waiter, turn) else { return };
+        connection.record_activity(turn.run_time_ms);
         env.counters.rejections.denied += 1;
         if matches!(denial, Denial::Revoked | Denial::Expired) {
             self.token_rejected(env, waiter.conn, kind, turn);
@@ -58,7 +58,7 @@ impl Connections {
 
     /// Rows 1 and 4: returns the connection if it may make calls. Otherwise sends the error
     /// response.
-    pub(crate) fn registered(
+    pub(crate) fn require_registered(
         &mut self,
         env: &mut Env,
         waiter: Waiter,
@@ -78,7 +78,7 @@ impl Connections {
         self.get_mut(waiter.conn)
     }
 
-    /// Errors after row 8. A response with errorCode 503 is delayed by a second.
+    /// Sends the response for an error after row 8. Error code 503 is delayed by a second.
     pub(crate) fn reject(
         &mut self,
         env: &mut Env,
@@ -121,7 +121,7 @@ impl Connections {
 }
 
 impl HomeState {
-    /// Any other unary call of a type that has a handler.
+    /// Handles any unary call other than `ServerCheckRequest` whose type has a handler.
     pub(crate) fn call(
         &mut self,
         waiter: Waiter,
@@ -130,7 +130,8 @@ impl HomeState {
         request: Result<Option<Request<'_>>, String>,
         turn: &mut Turn<'_>,
     ) {
-        let Some(connection) = self.cx.conns.registered(&mut self.cx.env, waiter, turn) else {
+        let Some(connection) = self.cx.conns.require_registered(&mut self.cx.env, waiter, turn)
+        else {
             return;
         };
         let request = match request {
@@ -148,7 +149,7 @@ impl HomeState {
                 return self.cx.conns.respond(waiter, response::naming::error(502, &text), turn);
             }
         };
-        connection.active(turn.run_time_ms);
+        connection.record_activity(turn.run_time_ms);
         let kind = request.kind();
         // Until the log was replayed, the response "no such config" would be wrong, and clients
         // would drop the content they have.
@@ -175,7 +176,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Outcome {
         let to = self.check_capacity(self.target_core(&call), turn)?;
-        let (call, write) = (Box::new(call), ResponseWriter(write));
+        let (call, write) = (Box::new(call), ResponseEncoder(write));
         self.cx.env.queues.send(to, CoreRequest::Read { waiter, call, write }, turn);
         Ok(None)
     }

@@ -85,18 +85,17 @@ impl ConfigListeners {
         is_verified
     }
 
-    /// Notifies the polls and listeners of a changed config.
     pub(crate) fn notify_change(&mut self, cx: &mut Context, key: &ConfigKey) {
         self.polls.config_changed(key);
         self.listeners.advance(cx, key);
     }
 
-    pub(crate) fn answer_polls(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+    pub(crate) fn complete_polls(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         self.polls.complete_changed(&cx.env.config_tables, turn);
     }
 
-    /// The node stops: responds to all held polls and deferred listen requests.
-    pub(crate) fn answer_waiting(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+    /// At shutdown, responds to all held polls and deferred listen requests.
+    pub(crate) fn complete_pending(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         self.polls.complete_all(&cx.env.config_tables, turn);
         self.send_deferred_responses(cx, turn);
     }
@@ -111,7 +110,7 @@ impl ConfigListeners {
         self.polls.due(index, tick, &mut cx.env.wheel, &cx.env.config_tables, turn);
     }
 
-    pub(crate) fn leave_poll(&mut self, cx: &mut Context, ticket: u32) {
+    pub(crate) fn cancel_poll(&mut self, cx: &mut Context, ticket: u32) {
         self.polls.cancel(ticket, &cx.env.config_tables);
     }
 

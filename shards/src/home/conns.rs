@@ -45,8 +45,8 @@ pub struct Connections {
     stall_window_until_ms: u64,
 }
 
-/// A connection that a component has given up. The caller must close it before it does anything
-/// else, because a close changes every component.
+/// A request from a component to close a connection. The caller must do so before anything else,
+/// because a close changes every component.
 #[derive(Debug)]
 pub(crate) struct Close(pub ConnKey, pub CloseReason);
 
@@ -132,7 +132,7 @@ impl Connections {
         self.respond_after(waiter, body, 0, turn);
     }
 
-    /// Like [`HomeState::respond`], after `delay_ms`.
+    /// Like [`Self::respond`], after `delay_ms`.
     pub(crate) fn respond_after(
         &mut self,
         Waiter { conn, stream }: Waiter,

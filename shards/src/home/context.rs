@@ -1,4 +1,4 @@
-//! The context of subscriptions, config listeners and fuzzy watches. It contains none of them, so
+//! State shared by subscriptions, config listeners and fuzzy watches. It contains none of them, so
 //! they can reach each other only through an explicit argument.
 
 use crate::home::conns::Connections;
@@ -6,7 +6,6 @@ use crate::home::env::Env;
 use crate::home::latency::PushLatency;
 use crate::home::push::trace::Trace;
 
-/// The connections, the environment, and the records of pushes.
 pub struct Context {
     pub(crate) conns: Connections,
     pub(crate) env: Env,

@@ -9,7 +9,6 @@ use crate::settings::Settings;
 use crate::wheel::Wheel;
 use std::sync::Arc;
 
-/// What every component of the home side uses.
 pub struct Env {
     pub(crate) home: Home,
     pub(crate) map: CoreMap,

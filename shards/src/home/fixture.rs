@@ -42,14 +42,14 @@ impl Fixture {
         Self { home, now_ms: 1_000, stalled_ms: 0 }
     }
 
-    pub fn turn(&mut self, act: impl FnOnce(&mut HomeState, &mut Turn<'_>)) -> Vec<Effect> {
+    pub fn turn(&mut self, action: impl FnOnce(&mut HomeState, &mut Turn<'_>)) -> Vec<Effect> {
         let mut effects = Effects::default();
         let mut local = VecDeque::new();
         let now = Now { tick_ms: self.now_ms, unix_ms: 1_700_000_000_000 + self.now_ms };
-        let lived_ms = self.now_ms - self.stalled_ms;
-        act(
+        let run_time_ms = self.now_ms - self.stalled_ms;
+        action(
             &mut self.home,
-            &mut Turn { now, run_time_ms: lived_ms, effects: &mut effects, local: &mut local },
+            &mut Turn { now, run_time_ms, effects: &mut effects, local: &mut local },
         );
         assert!(local.is_empty(), "the fixture's services are owned by core 1");
         effects.list
@@ -226,7 +226,6 @@ fn number(text: &str, before: &str) -> u64 {
     digits.parse().unwrap()
 }
 
-/// The core requests among the effects.
 pub fn requests(effects: &[Effect]) -> Vec<&CoreRequest> {
     let core_request = |effect| match effect {
         &Effect::CoreRequest { to, ref core_request } => {

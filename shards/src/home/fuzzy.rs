@@ -12,13 +12,13 @@
 pub mod delivery;
 pub mod patterns;
 
-use crate::auth::Kind;
+use crate::auth::ResourceKind;
 use crate::auth::request::watched;
 use crate::containers::slab::END;
 use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
-use crate::home::fuzzy::delivery::{Fuzzy, FuzzyTiming, PatternWatch, Payload};
+use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming, PatternWatch, Payload};
 use crate::home::fuzzy::patterns::Patterns;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
@@ -42,11 +42,11 @@ use std::num::NonZeroU64;
 pub trait FuzzyModule {
     type Name: Name;
     /// The kind of resource that permissions are checked for.
-    const KIND: Kind;
+    const KIND: ResourceKind;
 
-    fn pace(settings: &Settings) -> FuzzyTiming;
+    fn timing(settings: &Settings) -> FuzzyTiming;
     /// A connection's fuzzy watches of this module.
-    fn watches(links: &mut Links) -> &mut Option<Box<Fuzzy<Self::Name>>>;
+    fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<Self::Name>>>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
@@ -66,9 +66,9 @@ pub struct Configs;
 
 impl FuzzyModule for Services {
     type Name = ServiceKey;
-    const KIND: Kind = Kind::Naming;
+    const KIND: ResourceKind = ResourceKind::Naming;
 
-    fn pace(settings: &Settings) -> FuzzyTiming {
+    fn timing(settings: &Settings) -> FuzzyTiming {
         FuzzyTiming {
             batch: FUZZY_BATCH_NAMES,
             first_ms: 1_000,
@@ -82,8 +82,8 @@ impl FuzzyModule for Services {
         }
     }
 
-    fn watches(links: &mut Links) -> &mut Option<Box<Fuzzy<ServiceKey>>> {
-        &mut links.fuzzy
+    fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<ServiceKey>>> {
+        &mut links.service_fuzzy
     }
 
     fn timer(slot: u32) -> Timer {
@@ -111,10 +111,10 @@ pub struct FuzzyWatches<M: FuzzyModule> {
     patterns: Patterns<M::Name>,
 }
 
-pub(crate) fn fuzzy_mut<M: FuzzyModule>(
+pub(crate) fn watches_mut<M: FuzzyModule>(
     conns: &mut Connections,
     slot: u32,
-) -> Option<&mut Fuzzy<M::Name>> {
+) -> Option<&mut ConnWatches<M::Name>> {
     M::watches(conns.at_mut(slot)?.links.as_mut()?).as_deref_mut()
 }
 
@@ -159,7 +159,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
 
     /// Removes a watch, if there is one, with its pending messages.
     pub(crate) fn unwatch(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) else { return };
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
         let Some(at) = fuzzy.position(pattern) else { return };
         let is_active = fuzzy.remove(at);
         if is_active {
@@ -172,15 +172,15 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
-        fuzzy: Fuzzy<M::Name>,
+        fuzzy: ConnWatches<M::Name>,
         turn: &mut Turn<'_>,
     ) {
-        for watching in fuzzy.watches {
-            if watching.active {
-                self.patterns.leave(&watching.pattern, conn.slot);
+        for watch in fuzzy.watches {
+            if watch.active {
+                self.patterns.leave(&watch.pattern, conn.slot);
             }
             if cx.env.phase != Phase::Stopping {
-                M::ended(cx, conn, watching.pattern, turn);
+                M::ended(cx, conn, watch.pattern, turn);
             }
         }
     }
@@ -197,21 +197,21 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if cx.env.phase == Phase::Stopping || cx.conns.get(conn).is_none() {
             return Ok(());
         }
-        let pace = M::pace(&cx.env.settings);
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
+        let timing = M::timing(&cx.env.settings);
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
         if fuzzy.position(&watch.pattern).is_none() {
             return Ok(());
         }
-        fuzzy.synchronise(watch, differences, &pace, turn.run_time_ms);
+        fuzzy.synchronise(watch, differences, &timing, turn.run_time_ms);
         self.activate(cx, conn, &watch.pattern);
         self.close_on_overflow(cx, conn.slot)?;
-        self.arm_fuzzy(cx, conn.slot, turn.run_time_ms);
+        self.arm(cx, conn.slot, turn.run_time_ms);
         Ok(())
     }
 
     /// Activates a watch: names that are added or removed from now on are sent.
     pub(crate) fn activate(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) else { return };
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
         if let Some(at) = fuzzy.position(pattern)
             && !std::mem::replace(&mut fuzzy.watches[at].active, true)
         {
@@ -228,12 +228,11 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         current: impl Fn(&M::Name) -> Option<NameChange>,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) {
+        if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) {
             fuzzy.refresh(current, turn.run_time_ms);
         }
     }
 
-    /// A name was added or removed.
     pub(crate) fn name_changed(&mut self, cx: &mut Context, name: M::Name, change: NameChange) {
         if cx.env.phase != Phase::Stopping {
             self.patterns.announce(name, change);
@@ -241,7 +240,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     /// Sends messages that are due, at most `left`.
-    pub(crate) fn fuzzy_some(
+    pub(crate) fn send_due(
         &mut self,
         cx: &mut Context,
         left: &mut usize,
@@ -252,7 +251,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         {
             *left -= 1;
             if M::discloses(cx, slot, &name, change)
-                && let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot)
+                && let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
             {
                 fuzzy.change(&name, change, turn.run_time_ms);
                 self.close_on_overflow(cx, slot)?;
@@ -262,7 +261,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         while *left > 0
             && let Some(slot) = self.patterns.next_ready()
         {
-            if let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) {
+            if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) {
                 fuzzy.queued = false;
                 self.deliver(cx, slot, left, turn)?;
             }
@@ -290,23 +289,23 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         else {
             return Ok(());
         };
-        let pace = M::pace(&cx.env.settings);
+        let timing = M::timing(&cx.env.settings);
         let mut is_exhausted = false;
         for delivery in &mut fuzzy.deliveries {
             if *left == 0 {
                 break;
             }
             if delivery.due_ms <= now_ms && delivery.number.is_some() {
-                delivery.failed(&pace, now_ms);
+                delivery.failed(&timing, now_ms);
             }
-            is_exhausted |= delivery.has_no_retries(&pace);
+            is_exhausted |= delivery.has_no_retries(&timing);
             if delivery.due_ms > now_ms {
                 continue;
             }
             *left -= 1;
             requests += 1;
             delivery.number = NonZeroU64::new(requests);
-            delivery.due_ms = now_ms + pace.timeout_ms;
+            delivery.due_ms = now_ms + timing.timeout_ms;
             cx.env.counters.fuzzy_pushes += 1;
             let request_id = id::for_connection(requests);
             let body = match &delivery.payload {
@@ -319,25 +318,25 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if is_exhausted {
             return Err(Close(conn, CloseReason::TooSlow));
         }
-        self.arm_fuzzy(cx, slot, now_ms);
+        self.arm(cx, slot, now_ms);
         Ok(())
     }
 
     /// A timer entry of a connection's messages expired.
     pub(crate) fn fuzzy_due(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
             fuzzy.timer = NO_TICK;
-            self.resume_fuzzy(cx, slot);
+            self.resume(cx, slot);
         }
     }
 
     /// Queues a connection for the next round.
-    pub(crate) fn resume_fuzzy(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn resume(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
         }
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if !std::mem::replace(&mut fuzzy.queued, true) {
             self.patterns.schedule(slot);
         }
@@ -352,30 +351,30 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         accepted: bool,
         turn: &mut Turn<'_>,
     ) {
-        let pace = M::pace(&cx.env.settings);
-        if let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) {
-            fuzzy.acknowledged(number, accepted, &pace, turn.run_time_ms);
-            self.arm_fuzzy(cx, conn.slot, turn.run_time_ms);
+        let timing = M::timing(&cx.env.settings);
+        if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) {
+            fuzzy.acknowledged(number, accepted, &timing, turn.run_time_ms);
+            self.arm(cx, conn.slot, turn.run_time_ms);
         }
     }
 
     /// Makes sure that a connection's next message is sent in time: in this turn, or by a timer
     /// entry.
-    fn arm_fuzzy(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return };
+    fn arm(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         let Some(due) = fuzzy.next_ms() else { return };
         if due <= now_ms {
-            return self.resume_fuzzy(cx, slot);
+            return self.resume(cx, slot);
         }
         let timer = fuzzy.timer;
         if !cx.env.wheel.covers(timer, due) {
             let tick = cx.env.wheel.insert(due, M::timer(slot));
-            fuzzy_mut::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
+            watches_mut::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
         }
     }
 
     pub(crate) fn close_on_overflow(&mut self, cx: &mut Context, slot: u32) -> Result<(), Close> {
-        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return Ok(()) };
+        let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return Ok(()) };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
             && let Some(conn) = cx.conns.table().key_at(slot)
         {

@@ -15,8 +15,8 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// The time since this core learned of the change; `None` if that is no longer in the table.
-    /// `now_us` is of the clock of [`Shard::set_turn_us`](crate::shard::Shard::set_turn_us).
+    /// The time since this core learned of the change; `None` if it was evicted from the table.
+    /// `now_us` uses the clock of [`Shard::set_turn_us`](crate::shard::Shard::set_turn_us).
     pub fn latency_us(self, now_us: u64) -> Option<u64> {
         self.changed_us.map(|changed_us| (now_us as u32).wrapping_sub(changed_us).into())
     }
@@ -40,7 +40,6 @@ pub(crate) struct PushLatency {
 }
 
 impl PushLatency {
-    /// A client has acknowledged the push of a change.
     pub fn acknowledged(&mut self, module: Module, topic: u64, revision: u64) {
         self.delivery = Some(Delivery { module, changed_us: self.get(topic, revision) });
     }
@@ -60,7 +59,6 @@ impl PushLatency {
     }
 }
 
-/// The index and the tag of a change.
 fn position(topic: u64, revision: u64) -> (usize, u32) {
     let hash = mix(topic ^ revision);
     (hash as usize % CHANGE_TIMES, (hash >> 32) as u32)
@@ -71,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_displaced_change_has_no_time_instead_of_a_wrong_one() {
+    fn evicted_change_has_no_timestamp() {
         let mut latency = PushLatency::default();
         let revisions = 0..4 * CHANGE_TIMES as u32;
         for revision in revisions.clone() {
@@ -85,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_latency_survives_the_wrap_of_the_clock() {
+    fn latency_survives_clock_wraparound() {
         let delivery = Delivery { module: Module::Naming, changed_us: Some(u32::MAX - 9) };
         assert_eq!(delivery.latency_us((1 << 32) + 5), Some(15));
     }

@@ -36,23 +36,22 @@ pub struct Subscriptions<M: PushModule> {
     pairs: Index,
     /// Index of `topics` by key.
     by_key: Index,
-    /// Single subscriptions to check. May contain numbers that were removed or reused; checking
+    /// Individual subscriptions to check. May contain indexes that were removed or reused; checking
     /// them is harmless.
     ready: VecDeque<u32>,
-    /// Topics whose subscribers are being notified, in turn. May contain outdated numbers, too.
+    /// Topics whose subscribers are being notified, round-robin. May contain stale indexes, too.
     fanning: VecDeque<u32>,
     /// Replaces `ready` and `fanning` for large topics.
     window: Window,
     ledger: Ledger,
-    /// Filters of the subscriptions.
     filters: M::Filters,
     /// Bytes of this turn's pushes that were built for a single subscriber.
     copied_bytes: usize,
-    /// Numbers of the subscriptions that are withheld from their users.
+    /// Indexes of the subscriptions that are withheld for lack of permission.
     withheld: Vec<u32>,
 }
 
-/// What is left of the limits of one drain.
+/// The remaining limits of one drain.
 pub(crate) struct PushBudget {
     pub left: usize,
     visits: usize,

@@ -56,7 +56,7 @@ impl CoreQueues {
     }
 
     /// Plants [`crate::settings::PlantedBug::WaitingIsOvertaken`].
-    pub fn overtaking(self, overtakes: bool) -> Self {
+    pub fn with_overtaking(self, overtakes: bool) -> Self {
         Self { overtakes, ..self }
     }
 
@@ -119,7 +119,8 @@ impl CoreQueues {
         }
     }
 
-    /// Counts a request sent by the owner side of this core (`CoreRequest::UpdateName`).
+    /// Counts a request sent by the owner side of this core (`CoreRequest::UpdateName`) as in
+    /// flight.
     pub fn sent_by_owner(&mut self, to: Owner) {
         if to.0 != self.core {
             self.in_flight[usize::from(to.0.0)] += 1;
@@ -129,10 +130,10 @@ impl CoreQueues {
     /// How many more requests each core accepts now.
     pub fn credit(&self) -> impl Iterator<Item = usize> {
         let limit = self.limits.requests_max;
-        let room = move |(in_flight, waiting): (&u32, &VecDeque<QueuedRequest>)| {
+        let credit = move |(in_flight, waiting): (&u32, &VecDeque<QueuedRequest>)| {
             limit.saturating_sub(*in_flight as usize + waiting.len())
         };
-        self.in_flight.iter().zip(&self.waiting).map(room)
+        self.in_flight.iter().zip(&self.waiting).map(credit)
     }
 
     /// Sends queued requests for which there is capacity now.

@@ -32,7 +32,6 @@ use nacre_proto::request::{Kind, Request};
 /// The response, or `None` if it follows later.
 pub(crate) type Outcome = Result<Option<Body>, GrpcRejection>;
 
-/// The context of a request.
 pub(crate) struct UnaryCall<'a> {
     pub waiter: Waiter,
     pub kind: Kind,
@@ -80,7 +79,6 @@ pub fn permission<'r>(request: &'r Request<'_>) -> Option<(Action, Resource<'r>)
     handler(request).permission()
 }
 
-/// Whether the connection gets changes pushed after the response.
 pub fn creates_subscription(request: &Request<'_>) -> bool {
     handler(request).creates_subscription()
 }

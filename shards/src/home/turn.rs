@@ -27,7 +27,7 @@ pub struct Turn<'a> {
 
 impl Turn<'_> {
     /// Sends the response to a call of the HTTP API.
-    pub(crate) fn reply(&mut self, ticket: u32, answer: CallResult) {
-        self.effects.push(Effect::ApiReply { ticket, answer });
+    pub(crate) fn reply(&mut self, ticket: u32, result: CallResult) {
+        self.effects.push(Effect::ApiReply { ticket, result });
     }
 }

@@ -23,7 +23,7 @@ use crate::naming::host::{Host, Publication};
 use crate::owner::OwnerState;
 use crate::owner::heartbeat::HeartbeatTable;
 
-/// Shown as application of clients that sent none.
+/// Shown as the application of clients that sent none.
 const NO_APP: &str = "unknown";
 
 impl Connections {
@@ -153,13 +153,13 @@ impl Subscriptions<Services> {
         })
     }
 
-    /// The subscribers of the service with this number, if it matches.
+    /// The subscribers of the service with this index, if it matches the filter.
     fn subscribers_at(&self, filter: &ServiceFilter, number: u32) -> Option<&[u32]> {
         let service = self.topics().get(number)?;
         filter.matches(&service.key).then_some(&service.subscribers[..])
     }
 
-    /// The range of service numbers to visit.
+    /// The range of service indexes to visit.
     fn subscribed_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
             ServiceFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
@@ -179,7 +179,8 @@ impl Subscriptions<Configs> {
         let links = conns.get(conn).and_then(|connection| connection.links.as_deref());
         let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
         while index != END && rows.len() < INSPECTION_ROWS_MAX {
-            // As for subscriptions: the record may be another client's by now.
+            // The listener may have been removed since the last query, and another client may use
+            // its record.
             let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else {
                 return InspectionReply::Listened { rows, next: None };
@@ -219,7 +220,7 @@ impl OwnerState {
         let empty = InspectionReply::Publishers { rows: Vec::new(), next: None };
         let Some(service) = self.service(key) else { return empty };
         if at.part == 0 {
-            for (slot, publisher, publication) in service.publishers.from(at.slot) {
+            for (slot, publisher, publication) in service.publishers.iter_from(at.slot) {
                 if slot != at.slot {
                     (at.slot, at.offset) = (slot, 0);
                 }
@@ -265,7 +266,7 @@ impl OwnerState {
                 at.next_part();
                 break;
             }
-            rows.extend(self.beating_row(clock, heartbeats, address, at.slot));
+            rows.extend(self.heartbeat_address_row(clock, heartbeats, address, at.slot));
             (at.slot, visits) = (at.slot + 1, visits - 1);
         }
         let pollers = self.pollers();
@@ -273,13 +274,13 @@ impl OwnerState {
             if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
-            rows.extend(self.polling_row(clock, address, at.slot));
+            rows.extend(self.poller_address_row(clock, address, at.slot));
             (at.slot, visits) = (at.slot + 1, visits - 1);
         }
         InspectionReply::Addresses { rows, next: None }
     }
 
-    fn beating_row(
+    fn heartbeat_address_row(
         &self,
         clock: Clock,
         heartbeats: &HeartbeatTable,
@@ -303,7 +304,12 @@ impl OwnerState {
         })
     }
 
-    fn polling_row(&self, clock: Clock, address: Option<&Address>, at: u32) -> Option<AddressRow> {
+    fn poller_address_row(
+        &self,
+        clock: Clock,
+        address: Option<&Address>,
+        at: u32,
+    ) -> Option<AddressRow> {
         let poller = self.pollers().at(at)?;
         let port = i32::from(poller.to.port());
         if address.is_some_and(|address| address.port != port) {
@@ -430,8 +436,8 @@ impl RowPage {
             }
             self.visits += 1;
             let list = list_of(at.slot).unwrap_or_default();
-            let passed = at.skip.min((list.len() as u32).saturating_sub(at.offset));
-            (at.skip, at.offset) = (at.skip - passed, at.offset + passed);
+            let skipped = at.skip.min((list.len() as u32).saturating_sub(at.offset));
+            (at.skip, at.offset) = (at.skip - skipped, at.offset + skipped);
             let rest = list.get(at.offset as usize..).unwrap_or_default();
             for index in rest.iter().take(self.rows_max - self.rows.len()) {
                 self.rows.extend(row_of(*index));
@@ -456,18 +462,18 @@ pub(crate) fn count(
     if at.part == 0 {
         let range = home.subscriptions.subscribed_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
-        if !add_up(&mut count, &mut visits, &mut at, range, lists) {
+        if !sum_lengths(&mut count, &mut visits, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }
         at.next_part();
     }
     let range = owner.polled_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
-    let done = add_up(&mut count, &mut visits, &mut at, range, lists);
+    let done = sum_lengths(&mut count, &mut visits, &mut at, range, lists);
     InspectionReply::Count { count, next: (!done).then_some(at) }
 }
 
-fn add_up<'a>(
+fn sum_lengths<'a>(
     count: &mut u64,
     visits: &mut usize,
     at: &mut Cursor,

@@ -30,7 +30,7 @@ impl OwnerState {
             .map(|(address, n)| ((&*address.ip, address.port, &*address.cluster), n))
             .collect();
         let mut visits = 0;
-        for (position, client, publication) in service.publishers.from(from) {
+        for (position, client, publication) in service.publishers.iter_from(from) {
             if visits >= INSPECTION_VISITS_MAX {
                 return InspectionReply::Health { found, next: Some(position) };
             }
@@ -42,8 +42,8 @@ impl OwnerState {
             }
         }
         if service.has_persistent() {
-            let sign = |address: &InstanceAddr| self.persistent_health(clock, key, address);
-            found.extend(addresses.iter().map(sign).enumerate());
+            let source = |address: &InstanceAddr| self.persistent_health(clock, key, address);
+            found.extend(addresses.iter().map(source).enumerate());
         }
         InspectionReply::Health { found, next: None }
     }
@@ -59,7 +59,7 @@ impl OwnerState {
             ClientKey::Connection { home, slot, generation } => {
                 HealthSource::Connection(ConnKey { home, slot, generation })
             }
-            ClientKey::Heartbeats { .. } => match self.beat_row(key, host) {
+            ClientKey::Heartbeats { .. } => match self.heartbeat_record(key, host) {
                 Some(row) => HealthSource::Heartbeats {
                     last_ms: clock.unix_at(row.last_ms),
                     unhealthy_ms: row.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
@@ -80,10 +80,10 @@ impl OwnerState {
             return HealthSource::Remote;
         }
         match self.checks().state(key, &address.ip, address.port) {
-            Some(seen) => HealthSource::Checked {
-                unchecked: seen.unchecked,
-                last: seen.last.map(|(outcome, at_ms)| (outcome, clock.unix_at(at_ms))),
-                unhealthy_ms: seen.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
+            Some(state) => HealthSource::Checked {
+                unchecked: state.unchecked,
+                last: state.last.map(|(outcome, at_ms)| (outcome, clock.unix_at(at_ms))),
+                unhealthy_ms: state.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
             },
             None => HealthSource::Unchecked,
         }

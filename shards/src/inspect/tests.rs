@@ -34,7 +34,7 @@ fn trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 + bench.now_ms };
     let clock = Clock { now, run_time_ms: bench.now_ms - bench.stalled_ms };
     match bench.home.inspect_subscribers(clock, topic, 0) {
-        InspectionReply::SubscriberTrace(told) => *told,
+        InspectionReply::SubscriberTrace(trace) => *trace,
         other => panic!("{other:?}"),
     }
 }
@@ -71,18 +71,18 @@ fn trace_lists_pushes_and_their_outcomes() {
     let outcomes: Vec<_> = one.pushes.iter().map(|t| (t.revision, t.outcome)).collect();
     assert_eq!(
         outcomes,
-        [(5, PushOutcome::Answer), (5, PushOutcome::Acknowledged), (6, PushOutcome::None)]
+        [(5, PushOutcome::Response), (5, PushOutcome::Acknowledged), (6, PushOutcome::None)]
     );
     assert_eq!(one.pushes[1].after_ms, 3);
     assert_eq!(one.pushes[1].unix_ms, 1_700_000_000_000 + first - 3);
     bench.ack(conn, ids[0], false);
     let one = trace(&bench, &topic).subscribers.remove(0);
-    assert!(matches!(one.stage, PushStage::Repeats { .. }), "{:?}", one.stage);
-    assert_eq!(one.pushes.last().unwrap().outcome, PushOutcome::Refused);
+    assert!(matches!(one.stage, PushStage::Scheduled { .. }), "{:?}", one.stage);
+    assert_eq!(one.pushes.last().unwrap().outcome, PushOutcome::Rejected);
     // It is pushed again, and not acknowledged.
     bench.pass(20_000);
     let one = trace(&bench, &topic).subscribers.remove(0);
-    let unanswered = one.pushes.iter().filter(|t| t.outcome == PushOutcome::Unanswered);
+    let unanswered = one.pushes.iter().filter(|t| t.outcome == PushOutcome::TimedOut);
     assert!(unanswered.count() > 0, "{:?}", one.pushes);
 }
 
@@ -134,7 +134,7 @@ fn listener_trace_shows_reported_md5() {
     let ids = pushed(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
-    assert!(matches!(trace(&bench, &topic).subscribers[0].stage, PushStage::Repeats { .. }));
+    assert!(matches!(trace(&bench, &topic).subscribers[0].stage, PushStage::Scheduled { .. }));
     bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
     let seen = trace(&bench, &topic);
     let one = &seen.subscribers[0];
@@ -153,13 +153,13 @@ fn clients_are_listed_in_bounded_steps() {
             bench.subscribe(conn, &key, true);
         }
     }
-    let wanted = RowFilter { rows: usize::MAX, ..RowFilter::default() };
+    let filter = RowFilter { rows: usize::MAX, ..RowFilter::default() };
     let mut all = Vec::new();
     let mut from = Some(0);
     let mut steps = 0;
     while let Some(slot) = from {
-        let seen = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &wanted);
-        let InspectionReply::Clients { rows, next } = seen else { panic!() };
+        let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &filter);
+        let InspectionReply::Clients { rows, next } = reply else { panic!() };
         assert!(rows.len() <= INSPECTION_ROWS_MAX);
         all.extend(rows);
         (from, steps) = (next, steps + 1);
@@ -169,19 +169,19 @@ fn clients_are_listed_in_bounded_steps() {
     assert_eq!(&*all[0].ip, "192.0.2.2");
     // A connection without a setup.
     bench.connect(10_000);
-    let stranger = bench.home.cx.conns.inspect_clients(bench.now_ms, 10_000, &wanted);
-    let InspectionReply::Clients { rows, .. } = stranger else { panic!() };
+    let without_setup = bench.home.cx.conns.inspect_clients(bench.now_ms, 10_000, &filter);
+    let InspectionReply::Clients { rows, .. } = without_setup else { panic!() };
     assert_eq!((rows.len(), &*rows[0].version, rows[0].module), (1, "", ""));
-    let nobody = RowFilter { text: "no such".to_owned(), ..wanted.clone() };
-    let seen = bench.home.cx.conns.inspect_clients(bench.now_ms, 0, &nobody);
-    assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.is_empty()));
+    let unmatched = RowFilter { text: "no such".to_owned(), ..filter.clone() };
+    let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, 0, &unmatched);
+    assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.is_empty()));
     // The filter selects only congested clients.
-    let stuck = RowFilter { congested: true, ..wanted };
+    let congested = RowFilter { congested: true, ..filter };
     let conn = bench.client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
     for (slot, found) in [(20_000, 1), (0, 0)] {
-        let seen = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &stuck);
-        assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.len() == found));
+        let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &congested);
+        assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(
         bench.home.subscriptions.count_subscribers(&[key, service("t")]),
@@ -199,10 +199,10 @@ fn services_are_listed_with_instance_counts() {
     let mut effects = Effects::default();
     let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_000_000 };
     shard.handle(now, Message::Started, &mut effects);
-    for (number, of, healthy) in
+    for (number, service_name, healthy) in
         [(1, "s", true), (2, "s", false), (3, "s", true), (4, "well", true)]
     {
-        let name = Name { service: of.to_owned(), ..Name::default() };
+        let name = Name { service: service_name.to_owned(), ..Name::default() };
         let instance = nacre_proto::naming::Instance {
             ip: Some(format!("10.0.0.{number}").into()),
             port: 80,
@@ -220,34 +220,34 @@ fn services_are_listed_with_instance_counts() {
     let call = Call::Deregister { name, address, ephemeral: true };
     shard.handle(now, Message::ApiCall { ticket: 5, call }, &mut effects);
     effects.list.clear();
-    let mut look = |look| {
-        let call = Call::Inspection { core: Core(0), query: Box::new(look) };
+    let mut query = |query| {
+        let call = Call::Inspection { core: Core(0), query: Box::new(query) };
         shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
         match effects.list.pop() {
-            Some(Effect::ApiReply { ticket: 9, answer: CallResult::InspectionReply(seen) }) => {
-                *seen
+            Some(Effect::ApiReply { ticket: 9, result: CallResult::InspectionReply(reply) }) => {
+                *reply
             }
             other => panic!("{other:?}"),
         }
     };
-    let wanted = RowFilter { rows: 10, ..RowFilter::default() };
-    let unwell = RowFilter { degraded: true, ..wanted.clone() };
-    let mut list = |wanted| match look(Inspection::Services { from: 0, filter: wanted }) {
+    let filter = RowFilter { rows: 10, ..RowFilter::default() };
+    let degraded = RowFilter { degraded: true, ..filter.clone() };
+    let mut list = |filter| match query(Inspection::Services { from: 0, filter }) {
         InspectionReply::Services { rows, next: None } => rows,
         other => panic!("{other:?}"),
     };
-    let rows = list(wanted);
+    let rows = list(filter);
     assert_eq!(rows.len(), 2);
-    assert_eq!(list(unwell), rows[..1]);
+    assert_eq!(list(degraded), rows[..1]);
     let row = &rows[0];
     assert_eq!((row.service.service(), row.instances, row.healthy), ("s", 3, 2));
     assert_eq!((row.publishers, row.persistent), (3, false));
     let elsewhere =
         RowFilter { namespace: Some("dev".to_owned()), rows: 10, ..RowFilter::default() };
     let none = InspectionReply::Services { rows: Vec::new(), next: None };
-    assert_eq!(look(Inspection::Services { from: 0, filter: elsewhere }), none);
-    assert_eq!(look(Inspection::Service { service: service("absent") }), none);
-    let InspectionReply::Counts(counts) = look(Inspection::Counts) else { panic!() };
+    assert_eq!(query(Inspection::Services { from: 0, filter: elsewhere }), none);
+    assert_eq!(query(Inspection::Service { service: service("absent") }), none);
+    let InspectionReply::Counts(counts) = query(Inspection::Counts) else { panic!() };
     assert_eq!(counts.owner.instances, 4);
 }
 
@@ -273,39 +273,39 @@ fn targets_are_paginated_without_duplicates() {
         }
     }
     let mut walk = |namespace: Option<&str>, service: Option<&str>| {
-        let of = TargetFilter {
+        let filter = TargetFilter {
             namespace: namespace.map(str::to_owned),
             service: service.map(str::to_owned),
         };
-        let (mut from, mut found, mut looks) = (Some((0, 0)), Vec::new(), 0);
-        while let Some(place) = from {
+        let (mut from, mut found, mut queries) = (Some((0, 0)), Vec::new(), 0);
+        while let Some(cursor) = from {
             effects.list.clear();
-            let look = Box::new(Inspection::Targets { from: place, filter: of.clone() });
-            let call = Call::Inspection { core: Core(0), query: look };
+            let query = Box::new(Inspection::Targets { from: cursor, filter: filter.clone() });
+            let call = Call::Inspection { core: Core(0), query };
             shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
-            let Some(Effect::ApiReply { answer: CallResult::InspectionReply(seen), .. }) =
+            let Some(Effect::ApiReply { result: CallResult::InspectionReply(reply), .. }) =
                 effects.list.pop()
             else {
                 panic!("an answer")
             };
-            let InspectionReply::Targets { rows, next } = *seen else { panic!("of this kind") };
+            let InspectionReply::Targets { rows, next } = *reply else { panic!("of this kind") };
             assert!(
                 rows.iter().map(|(_, hosts)| hosts.len()).sum::<usize>() <= INSPECTION_ROWS_MAX
             );
             for (key, hosts) in rows {
-                let places = hosts.iter().map(|host| host.ip().to_owned());
-                found.extend(places.map(|ip| (key.grouped().to_owned(), ip)));
+                let ips = hosts.iter().map(|host| host.ip().to_owned());
+                found.extend(ips.map(|ip| (key.grouped().to_owned(), ip)));
             }
-            (from, looks) = (next, looks + 1);
+            (from, queries) = (next, queries + 1);
         }
         let count = found.len();
         found.sort();
         found.dedup();
-        (count, found.len(), looks)
+        (count, found.len(), queries)
     };
-    let (count, distinct, looks) = walk(None, None);
+    let (count, distinct, queries) = walk(None, None);
     assert_eq!((count, distinct), (many + 3, many + 1), "two services share a name");
-    assert!(looks >= 3);
+    assert!(queries >= 3);
     assert_eq!(walk(Some("a"), None).0, many + 1);
     assert_eq!(walk(Some("a"), Some("one")).0, 1);
     assert_eq!(walk(None, Some("many")).0, many + 2);
@@ -313,14 +313,14 @@ fn targets_are_paginated_without_duplicates() {
 }
 
 /// The response of a shard of a node with one core.
-fn inspect(shard: &mut crate::shard::Shard, now: Now, look: Inspection) -> InspectionReply {
+fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> InspectionReply {
     use crate::message::call::Call;
     use crate::message::result::CallResult;
     let mut effects = crate::message::effect::Effects::default();
-    let call = Call::Inspection { core: Core(0), query: Box::new(look) };
+    let call = Call::Inspection { core: Core(0), query: Box::new(query) };
     shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
     match effects.list.pop() {
-        Some(Effect::ApiReply { ticket: 9, answer: CallResult::InspectionReply(seen) }) => *seen,
+        Some(Effect::ApiReply { ticket: 9, result: CallResult::InspectionReply(reply) }) => *reply,
         other => panic!("{other:?}"),
     }
 }
@@ -359,8 +359,8 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
     let (mut ips, mut steps) = (Vec::new(), 0);
     let mut at = Some(Cursor::default());
     while let Some(cursor) = at {
-        let look = Inspection::Publishers { service: service.clone(), at: cursor };
-        let InspectionReply::Publishers { rows, next } = inspect(&mut shard, now, look) else {
+        let query = Inspection::Publishers { service: service.clone(), at: cursor };
+        let InspectionReply::Publishers { rows, next } = inspect(&mut shard, now, query) else {
             panic!()
         };
         assert!(
@@ -375,8 +375,8 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
     // What each of them publishes and polls, in several responses, too.
     let (mut all, mut at) = (0, Some(Cursor::default()));
     while let Some(cursor) = at {
-        let look = Inspection::Addresses { address: None, at: cursor };
-        let InspectionReply::Addresses { rows, next } = inspect(&mut shard, now, look) else {
+        let query = Inspection::Addresses { address: None, at: cursor };
+        let InspectionReply::Addresses { rows, next } = inspect(&mut shard, now, query) else {
             panic!()
         };
         all += rows.len();
@@ -389,26 +389,27 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
         group: "DEFAULT".into(),
         service: service.into(),
     };
-    for (which, expected) in
+    for (filter, expected) in
         [(ServiceFilter::One(service.clone()), count), (like("s"), count), (like("x"), 0)]
     {
-        let look = Inspection::CountSubscribers { filter: which.clone(), at: Cursor::default() };
-        let seen = inspect(&mut shard, now, look);
-        assert_eq!(seen, InspectionReply::Count { count: expected.into(), next: None });
+        let query = Inspection::CountSubscribers { filter: filter.clone(), at: Cursor::default() };
+        let reply = inspect(&mut shard, now, query);
+        assert_eq!(reply, InspectionReply::Count { count: expected.into(), next: None });
         let at = Cursor::past(300);
         let InspectionReply::SubscriberRows { rows, .. } =
-            inspect(&mut shard, now, Inspection::SubscriberRows { filter: which, at, rows: 5 })
+            inspect(&mut shard, now, Inspection::SubscriberRows { filter, at, rows: 5 })
         else {
             panic!()
         };
         let ports: Vec<u16> = rows.iter().map(|row| row.port).collect();
-        let wanted: Vec<u16> = if expected == 0 { Vec::new() } else { (1_300..1_305).collect() };
-        assert_eq!(ports, wanted);
+        let expected_ports: Vec<u16> =
+            if expected == 0 { Vec::new() } else { (1_300..1_305).collect() };
+        assert_eq!(ports, expected_ports);
     }
 }
 
 #[test]
-fn one_connection_is_found_by_its_whole_id() {
+fn connection_is_found_only_by_its_full_id() {
     let mut bench = Fixture::new(Settings::default());
     let key = service("s");
     let conn = bench.client(5_000);
@@ -425,11 +426,11 @@ fn one_connection_is_found_by_its_whole_id() {
     assert_eq!((rows.len(), rows[0].conn, &rows[0].id), (1, conn, &id));
     let active_ms = rows[0].active_ms;
     assert_eq!(active_ms, 1_700_000_000_000);
-    for nobody in ["", "x", "42", &id[..id.len() - 1], "43_192.0.2.2_5000"] {
-        let seen = bench.home.cx.conns.inspect_connections(clock, Some(nobody), 0);
+    for unknown in ["", "x", "42", &id[..id.len() - 1], "43_192.0.2.2_5000"] {
+        let reply = bench.home.cx.conns.inspect_connections(clock, Some(unknown), 0);
         assert!(
-            matches!(seen, InspectionReply::Connections { rows, .. } if rows.is_empty()),
-            "{nobody}"
+            matches!(reply, InspectionReply::Connections { rows, .. } if rows.is_empty()),
+            "{unknown}"
         );
     }
     let InspectionReply::SubscriberRows { rows, next: None } =

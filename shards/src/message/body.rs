@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use std::borrow::Cow;
 
-/// A message for a client: its type name and its JSON.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Body {
     /// `Metadata.type`.
@@ -46,13 +45,13 @@ impl InlineBytes {
 
     /// Joins the parts, [`InlineBytes::BYTES_MAX`] bytes at most.
     pub fn concat(parts: &[&str]) -> Self {
-        let mut short = Self { len: 0, bytes: [0; Self::BYTES_MAX] };
+        let mut inline = Self { len: 0, bytes: [0; Self::BYTES_MAX] };
         for part in parts {
-            let start = short.len as usize;
-            short.bytes[start..start + part.len()].copy_from_slice(part.as_bytes());
-            short.len += part.len() as u8;
+            let start = inline.len as usize;
+            inline.bytes[start..start + part.len()].copy_from_slice(part.as_bytes());
+            inline.len += part.len() as u8;
         }
-        short
+        inline
     }
 
     pub fn as_bytes(&self) -> &[u8] {
@@ -70,7 +69,6 @@ impl Json {
         }
     }
 
-    /// Total length in bytes.
     pub fn len(&self) -> usize {
         self.chunks().iter().map(|chunk| chunk.len()).sum()
     }

@@ -42,7 +42,7 @@ pub struct Poller {
     pub agent: Box<str>,
 }
 
-/// What must exist for a list of instances. Otherwise the call is rejected.
+/// What must exist when instances are listed. Otherwise the call is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MustExist {
     /// For clients, an unknown service has no instances.
@@ -53,7 +53,7 @@ pub enum MustExist {
     Cluster,
 }
 
-/// Whether a search distinguishes ASCII upper and lower case. Nacos' does.
+/// Whether a search is ASCII case-sensitive, as Nacos' is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Case {
     Sensitive,
@@ -61,7 +61,6 @@ pub enum Case {
 }
 
 impl Case {
-    /// Whether `name` contains `text`.
     pub fn contains(self, name: &str, text: &str) -> bool {
         let is_text = |part: &[u8]| part.eq_ignore_ascii_case(text.as_bytes());
         match self {
@@ -89,7 +88,6 @@ impl Page {
     }
 }
 
-/// One call as received; nothing is checked yet.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Call {
     /// Register an instance. An ephemeral one is kept alive by heartbeats.
@@ -133,7 +131,6 @@ pub enum Call {
         name: Name,
         cluster: Cluster,
     },
-    /// One instance.
     Detail {
         name: Name,
         address: Address,
@@ -172,8 +169,8 @@ pub enum Call {
         page_no: i64,
         page_size: i64,
     },
-    /// Services by their labels in DNS ([`crate::naming::labels`]), two at most. With an empty
-    /// service name the groups, with an empty group as well the namespace.
+    /// Finds at most two services by their DNS labels ([`crate::naming::labels`]). With an empty
+    /// service name it finds groups; with an empty group as well, the namespace.
     FindByLabels {
         name: Name,
     },
@@ -195,11 +192,9 @@ pub enum Call {
         name: Name,
         with_instances: bool,
     },
-    /// A call about configs.
     Config(message::config::Call),
     /// A query of state that only the Raft core has.
     ReadState(Box<StateQuery>),
-    /// A call of the lock service.
     Lock(Box<message::lock::LockCall>),
     /// A command for the Raft log, encoded by [`crate::durable::command::Command::encode`].
     Propose(Bytes),

@@ -95,7 +95,6 @@ pub enum CheckedCall {
     },
 }
 
-/// A checked address.
 #[derive(Debug, Clone, PartialEq)]
 pub struct InstanceAddr {
     pub ip: Box<str>,

@@ -1,47 +1,46 @@
 //! Calls of the config module other than plain reads.
 
 use crate::durable::applies::Apply;
-use crate::durable::command::{Scope, Sizes};
+use crate::durable::command::{CapacityLimits, Scope};
 use crate::key::{ConfigKey, ConfigName, Core};
 use crate::message::result::CallError;
 use crate::message::waiter::Purpose;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 
-/// A call that is not a plain read.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Call {
     Publish {
         request: Box<ConfigPublishRequest<'static>>,
-        by: WriteSource,
+        source: WriteSource,
     },
     Remove {
         request: Box<ConfigRemoveRequest<'static>>,
-        by: WriteSource,
+        source: WriteSource,
     },
     /// An atomic batch. A dry run that passes returns `CallResult::Done`.
     Batch {
         batch: Box<BatchRequest>,
-        by: WriteSource,
+        source: WriteSource,
     },
     /// A write of the AI registry. It may change a config of any class, and leaves no history.
     RegistryPublish {
         request: Box<ConfigPublishRequest<'static>>,
-        by: WriteSource,
+        source: WriteSource,
     },
     RegistryRemove {
         request: Box<ConfigRemoveRequest<'static>>,
-        by: WriteSource,
+        source: WriteSource,
     },
     /// Publishes a named gray release.
     PublishGray {
         request: Box<ConfigPublishRequest<'static>>,
         gray: Box<NamedGray>,
-        by: WriteSource,
+        source: WriteSource,
     },
     /// Removes the gray release that the request's `tag` names.
     RemoveGray {
         request: Box<ConfigRemoveRequest<'static>>,
-        by: WriteSource,
+        source: WriteSource,
     },
     /// A long poll: compares, and waits for a change.
     Poll(Box<Poll>),
@@ -57,7 +56,7 @@ pub enum Call {
     Capacity {
         scope: Scope,
         id: Box<str>,
-        sizes: Sizes,
+        sizes: CapacityLimits,
     },
     /// The client of this ticket disconnected: its long poll ends without a response.
     CancelPoll,
@@ -134,7 +133,6 @@ pub struct NamedGray {
     pub priority: i32,
 }
 
-/// The source of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteSource {
     pub client_ip: Box<str>,
@@ -170,7 +168,7 @@ impl ChangedConfig {
     }
 }
 
-/// Selects the clients to query, and what about.
+/// Selects the clients to query, and optionally a config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientQuery {
     /// Address of the clients.

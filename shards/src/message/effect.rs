@@ -53,7 +53,7 @@ pub enum Effect {
     /// A message on the connection's bidirectional stream.
     Push { conn: ConnKey, body: Body },
     /// The response to the HTTP API call with this ticket. Its client may have disconnected.
-    ApiReply { ticket: u32, answer: CallResult },
+    ApiReply { ticket: u32, result: CallResult },
     /// Sends the list of a service to a poller by datagram. The acknowledgement will carry
     /// `number`. Datagrams with the same number contain the same list.
     Datagram { to: SocketAddr, number: u64, list: Bytes },

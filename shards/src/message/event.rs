@@ -7,7 +7,6 @@ use crate::key::{ConfigKey, ServiceKey};
 use crate::naming::host::Host;
 use std::sync::Arc;
 
-/// What has happened to an instance or a config.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
@@ -54,7 +53,6 @@ pub struct Event {
     pub subject: Subject,
 }
 
-/// What an event is about.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Subject {
     /// An instance as it is now, or was last.
@@ -79,17 +77,16 @@ impl Event {
 
     /// The size of the event and its strings. Keys are shared with the tables.
     pub fn bytes(&self) -> usize {
-        let texts = match &self.subject {
+        let string_bytes = match &self.subject {
             Subject::Instance { host, .. } => host.text_bytes(),
             Subject::Config { gray, author, .. } => {
                 gray.len() + author.user.len() + author.ip.len()
             }
         };
-        size_of::<Self>() + texts
+        size_of::<Self>() + string_bytes
     }
 }
 
-/// Selects events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EventFilter {
     /// All when empty.

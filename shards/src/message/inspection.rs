@@ -1,4 +1,4 @@
-//! Inspection queries of operators' tools and of the HTTP API, and their responses.
+//! Inspection queries from operator tools and the HTTP API, and their responses.
 
 pub mod clients;
 pub mod health;
@@ -14,50 +14,104 @@ use crate::naming::host::Host;
 /// An inspection query to one core.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Inspection {
-    /// All counters.
     Counts,
     /// One service owned by this core, as a list of one or none.
-    Service { service: ServiceKey },
+    Service {
+        service: ServiceKey,
+    },
     /// Services owned by this core, starting at this slot.
-    Services { from: u32, filter: RowFilter },
+    Services {
+        from: u32,
+        filter: RowFilter,
+    },
     /// Instances owned by this core, starting at this slot and, within its service, at this
     /// instance.
-    Targets { from: (u32, u32), filter: TargetFilter },
-    /// Clients at home here, starting at this slot.
-    Clients { from: u32, filter: RowFilter },
-    /// The number of subscribers at home here of each of these services.
-    Subscribers { services: Vec<ServiceKey> },
-    /// The number of listeners and long polls at home here of each of these configs.
-    Listeners { configs: Vec<ConfigKey> },
+    Targets {
+        from: (u32, u32),
+        filter: TargetFilter,
+    },
+    /// Clients connected to this core, starting at this slot.
+    Clients {
+        from: u32,
+        filter: RowFilter,
+    },
+    /// For each service, the number of subscribers connected to this core.
+    Subscribers {
+        services: Vec<ServiceKey>,
+    },
+    /// For each config, the number of listeners and long polls on this core.
+    Listeners {
+        configs: Vec<ConfigKey>,
+    },
     /// The subscribers of a topic with their recent pushes, starting at this position.
-    SubscriberTrace { topic: Topic, from: u32 },
+    SubscriberTrace {
+        topic: Topic,
+        from: u32,
+    },
     /// The counts of the long polls here since each recent change of a config.
-    PollReceipts { config: ConfigKey },
-    /// Connections at home here with all data of their setups, starting at this slot. With an id,
-    /// only that connection.
-    Connections { id: Option<Box<str>>, from: u32 },
+    PollReceipts {
+        config: ConfigKey,
+    },
+    /// This core's connections with all their setup data, starting at this slot. With an id, only
+    /// that connection.
+    Connections {
+        id: Option<Box<str>>,
+        from: u32,
+    },
     /// The health sources of these instances of a service that this core owns. `from`: the
     /// publisher to start at.
-    Health { service: ServiceKey, addresses: Vec<InstanceAddr>, from: u32 },
+    Health {
+        service: ServiceKey,
+        addresses: Vec<InstanceAddr>,
+        from: u32,
+    },
     /// The ids of these connections, in the same order. Empty where a connection is gone.
-    Ids { conns: Vec<ConnKey> },
-    /// Services published by a connection at home here, starting at this position.
-    Published { conn: ConnKey, from: u32 },
+    Ids {
+        conns: Vec<ConnKey>,
+    },
+    /// Services published by a connection of this core, starting at this position.
+    Published {
+        conn: ConnKey,
+        from: u32,
+    },
     /// Subscriptions of a connection, starting at this one; `None`: at the first.
-    Subscribed { conn: ConnKey, from: Option<u32> },
+    Subscribed {
+        conn: ConnKey,
+        from: Option<u32>,
+    },
     /// Configs that a connection listens to, starting at this listener; `None`: at the first.
-    Listened { conn: ConnKey, from: Option<u32> },
+    Listened {
+        conn: ConnKey,
+        from: Option<u32>,
+    },
     /// What a connection publishes for these services, which this core owns.
-    Publications { conn: ConnKey, services: Vec<ServiceKey>, at: clients::Cursor },
+    Publications {
+        conn: ConnKey,
+        services: Vec<ServiceKey>,
+        at: clients::Cursor,
+    },
     /// The publishers of a service that this core owns.
-    Publishers { service: ServiceKey, at: clients::Cursor },
+    Publishers {
+        service: ServiceKey,
+        at: clients::Cursor,
+    },
     /// Clients without a connection on this core, all or one: what they publish, then what they
     /// poll.
-    Addresses { address: Option<clients::Address>, at: clients::Cursor },
-    /// Subscribers on this core: those at home here, then pollers of services it owns.
-    SubscriberRows { filter: clients::ServiceFilter, at: clients::Cursor, rows: usize },
-    /// The number of these subscribers.
-    CountSubscribers { filter: clients::ServiceFilter, at: clients::Cursor },
+    Addresses {
+        address: Option<clients::Address>,
+        at: clients::Cursor,
+    },
+    /// Subscribers on this core: its connections, then pollers of services it owns.
+    SubscriberRows {
+        filter: clients::ServiceFilter,
+        at: clients::Cursor,
+        rows: usize,
+    },
+    /// The number of rows that `SubscriberRows` returns in total.
+    CountSubscribers {
+        filter: clients::ServiceFilter,
+        at: clients::Cursor,
+    },
     /// Changes of services owned by this core. The reply is deferred until there are some, for at
     /// most [`crate::limits::JOURNAL_HOLD_MS`].
     Events(EventRead),
@@ -65,7 +119,9 @@ pub enum Inspection {
     CancelEvents,
     /// Waits until the names that this core lists have changed since this change number, for at
     /// most [`crate::limits::LIST_HOLD_MS`]. `None`: returns the current number.
-    ListChange { after: Option<u64> },
+    ListChange {
+        after: Option<u64>,
+    },
     /// Cancels the [`Inspection::ListChange`] with the same waiter.
     CancelListChange,
 }
@@ -126,7 +182,7 @@ pub enum InspectionReply {
         rows: Vec<ClientRow>,
         next: Option<u32>,
     },
-    /// Of `Subscribers` and `Listeners`, in the order of the query.
+    /// For `Subscribers` and `Listeners`, in the order of the query.
     Numbers(Vec<u32>),
     Events(EventPage),
     /// Number of the latest change.
@@ -153,7 +209,7 @@ pub enum InspectionReply {
         rows: Vec<(ConfigKey, Option<Md5>)>,
         next: Option<u32>,
     },
-    /// Of `Publications` and `Publishers`.
+    /// For `Publications` and `Publishers`.
     Publishers {
         rows: Vec<clients::PublisherRow>,
         next: Option<clients::Cursor>,
@@ -186,7 +242,7 @@ pub struct ServiceRow {
     pub persistent: bool,
     /// Its name appears in lists: it has or had a publisher, or was created explicitly.
     pub listed: bool,
-    /// Some home core of this node wants its changes.
+    /// Whether any home core of this node is interested in its changes.
     pub watched: bool,
     /// Clients without a connection that poll it here.
     pub pollers: u32,
@@ -208,7 +264,7 @@ pub struct ClientRow {
     pub listens: u32,
     /// Milliseconds since its last activity.
     pub idle_ms: u64,
-    /// It leaves more unread than the limit, so nothing is pushed to it.
+    /// Its unread output exceeds the limit, so nothing is pushed to it.
     pub congested: bool,
 }
 
@@ -272,15 +328,15 @@ pub struct PollReceipt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushStage {
     /// Its subscribe request waits for the owner core's response.
-    Asked,
+    Requested,
     /// Nothing was pushed yet; it has the state from the response.
-    Answered,
+    Responded,
     /// The last push was acknowledged, or its acknowledgement is no longer awaited.
     Settled,
     /// A push was sent and not acknowledged. It fails at this time, Unix ms.
     Waiting { until_ms: u64 },
     /// A push failed or is delayed. It is sent at this time, Unix ms.
-    Repeats { at_ms: u64 },
+    Scheduled { at_ms: u64 },
     /// The user no longer has the permission to read it.
     Withheld,
 }
@@ -296,14 +352,13 @@ pub struct PushTrace {
     pub after_ms: u64,
 }
 
-/// The outcome of a push.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushOutcome {
     /// It was the response to a subscribe request, which needs no acknowledgement.
-    Answer,
+    Response,
     /// Not known yet, or no acknowledgement is expected.
     None,
     Acknowledged,
-    Refused,
-    Unanswered,
+    Rejected,
+    TimedOut,
 }

@@ -1,7 +1,7 @@
 //! Calls of the lock service, which runs on the Raft core, and its replies.
 
 use crate::durable::answer::CommitError;
-use crate::durable::locks::change::Outcome;
+use crate::durable::locks::change::LockOutcome;
 use crate::durable::locks::claim::{Lock, LockKey};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub struct LockConnection {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockReply {
-    Outcome(Outcome),
+    Outcome(LockOutcome),
     Failed(LockError),
     /// Nothing is sent to the client. A waiting call gets its response later, as a notice.
     Pending,

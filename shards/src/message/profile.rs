@@ -69,7 +69,7 @@ impl Module {
 
 impl Profile {
     /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
-    pub fn redoes_slowly(&self) -> bool {
+    pub fn has_slow_redo(&self) -> bool {
         self.client_version.starts_with("Nacos-Python-Client")
     }
 
@@ -93,26 +93,26 @@ impl Profile {
             _ => Module::Other,
         };
         let text = |text: &Option<nacre_proto::text::Text<'_>>, left: &mut usize| {
-            keep(text.as_ref().map_or("", |text| text.0.as_ref()), left)
+            copy_if_fits(text.as_ref().map_or("", |text| text.0.as_ref()), left)
         };
         let client_version = text(&setup.client_version, &mut left);
         let tenant = text(&setup.tenant, &mut left);
-        let app = keep(label("AppName").unwrap_or("-"), &mut left);
+        let app = copy_if_fits(label("AppName").unwrap_or("-"), &mut left);
         let mut labels = Vec::new();
         for (key, value) in &setup.labels.0 {
             let bytes = key.0.len() + value.0.len();
             if bytes > left {
                 break;
             }
-            labels.push((keep(&key.0, &mut left), keep(&value.0, &mut left)));
+            labels.push((copy_if_fits(&key.0, &mut left), copy_if_fits(&value.0, &mut left)));
         }
         let abilities = setup.ability_table.as_ref().map(|table| {
             let mut kept = Vec::new();
-            for (name, able) in &table.0 {
+            for (name, is_supported) in &table.0 {
                 if name.0.len() > left {
                     break;
                 }
-                kept.push((keep(&name.0, &mut left), *able));
+                kept.push((copy_if_fits(&name.0, &mut left), *is_supported));
             }
             kept.into()
         });
@@ -121,8 +121,8 @@ impl Profile {
     }
 }
 
-/// The text if it fits, else an empty one.
-fn keep(text: &str, left: &mut usize) -> Box<str> {
+/// Copies the text if it fits into the `left` bytes; otherwise returns an empty string.
+fn copy_if_fits(text: &str, left: &mut usize) -> Box<str> {
     if text.len() > *left {
         return "".into();
     }

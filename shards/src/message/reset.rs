@@ -16,13 +16,13 @@ pub enum ResetScope {
     Listed(Vec<ConnKey>),
     /// This many connections, chosen round-robin.
     Any(usize),
-    /// As many subscribers of services as one request may reach.
+    /// As many service subscribers as the limit of one request allows.
     Subscribers,
-    /// As many clients as one request may reach. Unlike the others, those that stay are not closed.
+    /// As many clients as the limit of one request allows. In this scope, clients that stay are not
+    /// closed.
     Optional,
 }
 
-/// The address of a server to connect to.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServerAddr {
     pub ip: Box<str>,

@@ -1,6 +1,6 @@
 //! Results of calls. Each API writes them in its own format.
 
-use crate::budget::Rejection;
+use crate::budget::BudgetRejection;
 use crate::durable::answer::CommitError;
 use crate::durable::query::StateReply;
 use crate::key::{NameError, ServiceKey};
@@ -18,7 +18,6 @@ use std::sync::Arc;
 /// The result of a call. The HTTP handler puts it into the format of its API version.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CallResult {
-    /// The call succeeded.
     Done,
     /// The result of `Call::List`: the service's state, and which instances the caller sees.
     Instances {
@@ -43,7 +42,7 @@ pub enum CallResult {
     Heartbeat {
         interval_ms: u32,
     },
-    /// A heartbeat of an unknown instance, without a description of it: the client must register.
+    /// A heartbeat of an unknown instance, without the instance's data: the client must register.
     UnknownInstance,
     /// The instances found, each with whether it is ephemeral.
     InstanceRefs(Vec<(InstanceAddr, bool)>),
@@ -53,23 +52,19 @@ pub enum CallResult {
     Body(crate::message::body::Body),
     /// The configs that changed since a long poll began; empty if it timed out.
     Changed(Vec<message::config::ChangedConfig>),
-    /// The config listeners of one core, of `cores` in all: client address or config, and its MD5.
+    /// The config listeners of one core: client address or config, and its MD5.
     Listeners {
         found: Vec<(String, String)>,
         /// Where the next query continues; `None` at the end.
         next: Option<u32>,
     },
-    /// Metrics that clients of one core reported, each as whole JSON.
+    /// The metrics that clients of one core reported, each as a JSON document.
     Metrics(Vec<Bytes>),
-    /// The result of `Call::ReadState`.
     StateReply(Box<StateReply>),
-    /// The result of `Call::Lock`.
     Lock(Box<message::lock::LockReply>),
     /// The outcome of a proposed command.
     Proposed(Result<crate::durable::answer::CommandReply, CommitError>),
-    /// The result of `Call::Inspection`.
     InspectionReply(Box<InspectionReply>),
-    /// The result of `Call::Distro`.
     Distro(Box<distro::Reply>),
     Rejected(CallError),
 }
@@ -80,17 +75,14 @@ pub enum CallResult {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub enum ErrorKind {
-    /// The request is invalid.
     Invalid = 400,
     /// The user has no permission.
     Forbidden = 403,
-    /// The requested resource does not exist.
     NotFound = 404,
     /// The resource exists, but does not support the operation.
     NoSuchOperation = 405,
     /// The resource exists already, or has changed meanwhile.
     Conflict = 409,
-    /// The request is too long.
     TooLarge = 413,
     /// An error of this server.
     Failed = 500,
@@ -123,7 +115,6 @@ impl ErrorKind {
     }
 }
 
-/// Why a call is rejected.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CallError {
     pub reason: ErrorKind,
@@ -175,8 +166,8 @@ impl From<CommitError> for CallError {
     }
 }
 
-impl From<Rejection> for CallError {
-    fn from(rejection: Rejection) -> Self {
+impl From<BudgetRejection> for CallError {
+    fn from(rejection: BudgetRejection) -> Self {
         Self::busy(rejection.message())
     }
 }

@@ -193,8 +193,8 @@ mod tests {
 
     const ILLEGAL: &str = "illegal characters should not appear in the param.";
 
-    fn reason(given: Params<'_>) -> Option<String> {
-        params(&given, 1_024).err().map(|error| error.to_string())
+    fn reason(input: Params<'_>) -> Option<String> {
+        params(&input, 1_024).err().map(|error| error.to_string())
     }
 
     fn illegal(name: &str) -> Option<String> {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn service_names_follow_the_reference() {
+    fn service_name_check_matches_nacos() {
         let table = [
             ("orders", true),
             ("a", true),
@@ -224,14 +224,14 @@ mod tests {
             ("é€😀", true),
         ];
         for (service, legal) in table {
-            let given = Params { service: Some(service), ..Params::default() };
+            let input = Params { service: Some(service), ..Params::default() };
             let expected = if legal { None } else { illegal("serviceName") };
-            assert_eq!(reason(given), expected, "{service:?}");
+            assert_eq!(reason(input), expected, "{service:?}");
         }
     }
 
     #[test]
-    fn other_names_follow_the_reference() {
+    fn other_name_checks_match_nacos() {
         type Set = fn(&str) -> Params<'_>;
         let namespace: Set = |text| Params { namespace: Some(text), ..Params::default() };
         let group: Set = |text| Params { group: Some(text), ..Params::default() };
@@ -292,40 +292,40 @@ mod tests {
             assert_eq!(reason(set(name, &over)), Some(too_long(name, *max)));
         }
         // Two units each.
-        let faces = "😀".repeat(257);
-        let given = Params { service: Some(&faces), ..Params::default() };
-        assert_eq!(reason(given), Some(too_long("serviceName", 512)));
+        let emojis = "😀".repeat(257);
+        let input = Params { service: Some(&emojis), ..Params::default() };
+        assert_eq!(reason(input), Some(too_long("serviceName", 512)));
     }
 
     #[test]
     fn ports_and_metadata_have_ranges() {
         for (port, bad) in [(0, false), (65_535, false), (-1, true), (65_536, true)] {
-            let given = Params { port: Some(port), ..Params::default() };
-            assert_eq!(reason(given), bad.then(|| BAD_PORT.to_owned()));
+            let input = Params { port: Some(port), ..Params::default() };
+            assert_eq!(reason(input), bad.then(|| BAD_PORT.to_owned()));
         }
         let long = "v".repeat(1_022);
         let blank = " ".repeat(5_000);
         for (value, bad) in [(long.as_str(), false), (blank.as_str(), false)] {
             let metadata: Pairs = [("k1", value)].into_iter().collect();
-            let given = Params { metadata: Some(&metadata), ..Params::default() };
-            assert_eq!(reason(given).is_some(), bad);
+            let input = Params { metadata: Some(&metadata), ..Params::default() };
+            assert_eq!(reason(input).is_some(), bad);
         }
         let metadata: Pairs = [("k12", long.as_str())].into_iter().collect();
-        let given = Params { metadata: Some(&metadata), ..Params::default() };
-        assert_eq!(reason(given), Some(too_long("Metadata", 1_024)));
+        let input = Params { metadata: Some(&metadata), ..Params::default() };
+        assert_eq!(reason(input), Some(too_long("Metadata", 1_024)));
     }
 
     #[test]
     fn first_failure_is_returned() {
-        let given = Params {
+        let input = Params {
             namespace: Some("a.b"),
             service: Some("@"),
             group: Some(" x "),
             port: Some(-1),
             ..Params::default()
         };
-        assert_eq!(reason(given), illegal("namespaceId/tenant"));
-        assert_eq!(reason(Params { namespace: None, ..given }), illegal("serviceName"));
-        assert_eq!(reason(Params { namespace: None, service: None, ..given }), illegal("group"));
+        assert_eq!(reason(input), illegal("namespaceId/tenant"));
+        assert_eq!(reason(Params { namespace: None, ..input }), illegal("serviceName"));
+        assert_eq!(reason(Params { namespace: None, service: None, ..input }), illegal("group"));
     }
 }

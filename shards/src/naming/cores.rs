@@ -24,9 +24,9 @@ impl CoreSet {
     /// True if it was in the set.
     pub fn remove(&mut self, core: Core) -> bool {
         let Some((word, bit)) = self.locate(core, false) else { return false };
-        let was = *word & bit != 0;
+        let was_present = *word & bit != 0;
         *word &= !bit;
-        was
+        was_present
     }
 
     pub fn contains(&self, core: Core) -> bool {

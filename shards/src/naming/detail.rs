@@ -18,9 +18,7 @@ pub struct ServiceDetail {
     /// In the order of their names, each with its own or the default settings.
     pub clusters: Vec<Cluster>,
     pub instances: usize,
-    /// Instances that are healthy.
     pub healthy: usize,
-    /// Instances that are disabled.
     pub disabled: usize,
     /// Instances that are both healthy and enabled.
     pub available: usize,

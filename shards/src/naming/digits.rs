@@ -8,7 +8,6 @@ pub struct Digits {
 }
 
 impl Digits {
-    /// The digits of `value`.
     pub fn new(mut value: u64) -> Self {
         let mut digits = Self { bytes: [b'0'; 20], start: 20 };
         loop {

@@ -63,7 +63,6 @@ impl Part {
         }
     }
 
-    /// Whether a name matches this part.
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Part::All => true,
@@ -93,12 +92,10 @@ impl Pattern {
         })
     }
 
-    /// The one namespace of the pattern.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// Whether a name matches.
     pub fn matches(&self, name: &impl Name) -> bool {
         let [namespace, group, service] = name.parts();
         *self.namespace == *namespace && self.group.matches(group) && self.service.matches(service)
@@ -140,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_match_as_the_reference_does() {
+    fn patterns_match_as_in_nacos() {
         let table = [
             ("public>>*>>*", "public@@G@@s", true),
             ("public>>*>>*", "other@@G@@s", false),
@@ -167,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_than_three_parts_are_no_pattern() {
+    fn pattern_with_fewer_than_three_parts_is_rejected() {
         for text in ["", "a", "a>>b", "a>>b>>", ">>>>", "a>b>c"] {
             assert_eq!(Pattern::parse(text), None, "{text}");
         }

@@ -48,14 +48,14 @@ impl Publication {
 
     /// What it counts against the memory budget and the instance quota.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// The records of the publication and, at worst, of a service of its own.
+        /// The publication's record and, at worst, that of a service with no other publisher.
         const RECORD_BYTES: usize = 256;
         let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
         let hosts = self.hosts().iter().map(|host| host.footprint(service));
         Amount { instance_bytes, ..Amount::default() } + hosts.sum()
     }
 
-    /// Heap and own bytes, as requested from the allocator.
+    /// Inline and heap bytes, as requested from the allocator.
     pub fn bytes(&self) -> usize {
         let heap: usize = self.hosts().iter().map(|host| host.text.len()).sum();
         let listed = match self {
@@ -83,7 +83,7 @@ pub struct Host {
     enabled: bool,
     /// False: the client sent no ip; the member is absent.
     has_ip: bool,
-    /// Nothing in ip, cluster and id needs an escape.
+    /// No character in ip, cluster and id needs escaping.
     plain: bool,
     /// Weight 1, healthy, enabled, ephemeral, in the default cluster, with an ip: [`USUAL`].
     usual: bool,
@@ -98,8 +98,8 @@ pub struct Host {
 const _: () = assert!(size_of::<Host>() <= 48);
 const _: () = assert!(size_of::<Publication>() <= 48);
 
-/// Leaves out what has only a few values. The rest is needed: otherwise a client could register
-/// many instances that differ and have the same hash.
+/// Omits fields with only a few possible values. All others are needed: otherwise a client could
+/// register many different instances with the same hash.
 impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let lengths = u64::from(self.ip_bytes) << 48
@@ -112,7 +112,7 @@ impl Hash for Host {
     }
 }
 
-/// How the instance id is made when it is shown (`naming.md` 4.3, 18).
+/// How the instance id is derived when it is written (`naming.md` 4.3, 18).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum IdForm {
     /// Stored in the text: set by the client, a snowflake id, or a special case.
@@ -128,7 +128,7 @@ enum IdForm {
 /// Maximum bytes of an ip or a cluster; reached only with the parameter check off.
 pub const FIELD_BYTES_MAX: usize = u16::MAX as usize;
 
-/// The cluster an instance is in when it names none.
+/// The cluster of an instance that specifies none.
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 
 /// Metadata keys under which Nacos stores its own values while an instance is published. They are
@@ -159,7 +159,7 @@ const SIMPLE: &str = r#","instanceIdGenerator":"simple""#;
 /// Bytes of keys and punctuation around a host's own values, without the `#` of a derived id.
 const FIXED_BYTES: usize = r#"{"instanceId":"","ip":"","port":","metadata":}"#.len();
 
-/// `group@@service`, escaped for a JSON string; made once per view.
+/// `group@@service`, escaped for a JSON string; built once per view.
 #[derive(Debug)]
 pub struct GroupedName(Vec<u8>);
 
@@ -180,12 +180,12 @@ pub struct HeartbeatTimes {
 }
 
 impl HeartbeatTimes {
-    /// The times of an instance without reserved metadata.
     pub const DEFAULT: Self = Self { interval_ms: 5_000, timeout_ms: 15_000, delete_ms: 30_000 };
 
     /// From reserved metadata; a value that is not all digits counts as absent (`naming.md` 4.2).
     pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
-        let time = |key: &str, default: i64| metadata.get(key).and_then(digits).unwrap_or(default);
+        let time =
+            |key: &str, default: i64| metadata.get(key).and_then(parse_digits).unwrap_or(default);
         Self {
             interval_ms: time(HEART_BEAT_INTERVAL, Self::DEFAULT.interval_ms),
             timeout_ms: time(HEART_BEAT_TIMEOUT, Self::DEFAULT.timeout_ms),
@@ -194,14 +194,14 @@ impl HeartbeatTimes {
     }
 }
 
-fn digits(text: &str) -> Option<i64> {
-    let all = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+fn parse_digits(text: &str) -> Option<i64> {
+    let is_numeric = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     // All digits, but too large for an i64: Nacos throws an exception, we use the default.
-    all.then(|| text.parse().ok()).flatten()
+    is_numeric.then(|| text.parse().ok()).flatten()
 }
 
 impl Host {
-    /// Makes the stored form of an instance. The caller has checked that port, ip and cluster fit
+    /// Builds the stored form of an instance. The caller has checked that port, ip and cluster fit
     /// ([`FIELD_BYTES_MAX`]).
     pub fn new(
         instance: &Instance<'_>,
@@ -214,29 +214,29 @@ impl Host {
             Some(name) if !is_blank(name) && name != DEFAULT_CLUSTER => name,
             _ => "",
         };
-        let (id, id_text) = identity(instance, service, ids, now);
+        let (id, id_text) = id_form(instance, service, ids, now);
         let pairs = instance.metadata.iter().map(|(key, value)| key.len() + value.len() + 6);
-        let own = ip.unwrap_or("").len() + cluster.len() + id_text.len();
+        let text_bytes = ip.unwrap_or("").len() + cluster.len() + id_text.len();
         let braces = usize::from(!instance.metadata.is_empty());
-        let mut text = Vec::with_capacity(own + pairs.sum::<usize>() + braces);
+        let mut text = Vec::with_capacity(text_bytes + pairs.sum::<usize>() + braces);
         text.extend_from_slice(ip.unwrap_or("").as_bytes());
         text.extend_from_slice(cluster.as_bytes());
         text.extend_from_slice(id_text.as_bytes());
         let plain = text.iter().all(|byte| *byte >= 0x20 && !matches!(byte, b'"' | b'\\'));
         let before_metadata = text.len();
-        metadata_json(&mut text, &instance.metadata);
+        write_metadata_json(&mut text, &instance.metadata);
         let metadata_bytes = text.len() - before_metadata;
-        special_tail(&mut text, &instance.metadata);
+        write_special_tail(&mut text, &instance.metadata);
         let text = String::from_utf8(text).expect("joined from text");
-        let short = |len: usize| u16::try_from(len).expect("checked: FIELD_BYTES_MAX");
+        let to_u16 = |len: usize| u16::try_from(len).expect("checked: FIELD_BYTES_MAX");
         // A message is at most 10 MiB, so its parts fit 32 bits.
-        let long = |len: usize| u32::try_from(len).expect("less than a message");
+        let to_u32 = |len: usize| u32::try_from(len).expect("less than a message");
         Self {
             port: i32::try_from(instance.port).unwrap_or_default(),
-            ip_bytes: short(ip.unwrap_or("").len()),
-            cluster_bytes: short(cluster.len()),
-            id_bytes: long(id_text.len()),
-            metadata_bytes: long(metadata_bytes),
+            ip_bytes: to_u16(ip.unwrap_or("").len()),
+            cluster_bytes: to_u16(cluster.len()),
+            id_bytes: to_u32(id_text.len()),
+            metadata_bytes: to_u32(metadata_bytes),
             weight_bits: instance.weight.to_bits(),
             text: text.into_boxed_str(),
             healthy: instance.healthy,
@@ -254,7 +254,7 @@ impl Host {
         }
     }
 
-    /// Address as the client gave it; empty when it gave none.
+    /// The address as the client sent it; empty if it sent none.
     pub fn ip(&self) -> &str {
         &self.text[..usize::from(self.ip_bytes)]
     }
@@ -271,7 +271,7 @@ impl Host {
     /// What it counts against the memory budget and the instance quota. That includes two service
     /// lists, because the previous one is being sent while the next one is built.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Member names and default values in a list.
+        /// Member names and default values in a list's JSON.
         const LISTED_BYTES: usize = 320;
         let listed = LISTED_BYTES + self.text.len() + 2 * service.grouped().len();
         let instance_bytes = (size_of::<Self>() + self.text.len() + 2 * listed) as i64;
@@ -436,14 +436,14 @@ impl Host {
 }
 
 /// Decides the form of the id, and its text if it cannot be derived later.
-fn identity(
+fn id_form(
     instance: &Instance<'_>,
     service: &ServiceKey,
     ids: &mut IdGenerator,
     now: Now,
 ) -> (IdForm, String) {
-    if let Some(own) = instance.instance_id.as_deref().filter(|own| !own.is_empty()) {
-        return (IdForm::Text, own.to_owned());
+    if let Some(id) = instance.instance_id.as_deref().filter(|id| !id.is_empty()) {
+        return (IdForm::Text, id.to_owned());
     }
     let sent_cluster = instance.cluster_name.as_deref();
     let cluster = sent_cluster.unwrap_or("null");
@@ -466,22 +466,22 @@ fn identity(
 }
 
 /// Appends metadata as a JSON object, or nothing when there is none.
-fn metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
-    let mut before = b'{';
+fn write_metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
+    let mut separator = b'{';
     for (key, value) in metadata.iter().filter(|(key, _)| !RESERVED.contains(key)) {
-        out.push(before);
-        before = b',';
+        out.push(separator);
+        separator = b',';
         json::write_string(out, key);
         out.push(b':');
         json::write_string(out, value);
     }
-    if before == b',' {
+    if separator == b',' {
         out.push(b'}');
     }
 }
 
 /// Appends the members after `metadata` when reserved keys make them differ from the usual ones.
-fn special_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
+fn write_special_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     let times = HeartbeatTimes::from_metadata(metadata);
     let generator = metadata.get(ID_GENERATOR);
     if times == HeartbeatTimes::DEFAULT && generator.is_none() {

@@ -12,13 +12,12 @@ use ahash::RandomState;
 use std::cell::RefCell;
 use std::hash::{Hash, Hasher};
 
-/// The longest label of DNS.
+/// The maximum length of a DNS label.
 pub const LABEL_BYTES_MAX: usize = 63;
 
 /// Names returned for one label: two are enough to detect that it is ambiguous.
 pub const MATCHES_MAX: usize = 2;
 
-/// Maps a byte of a name to its byte in the label.
 pub const fn label_byte(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() { byte.to_ascii_lowercase() } else { b'-' }
 }
@@ -28,9 +27,9 @@ fn label(name: &str) -> impl Iterator<Item = u8> {
 }
 
 /// Namespace, and the labels of group and service. Equal ones have equal hashes.
-struct Labelled<'a>([&'a str; 3]);
+struct LabelKey<'a>([&'a str; 3]);
 
-impl Hash for Labelled<'_> {
+impl Hash for LabelKey<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let [namespace, group, service] = self.0;
         namespace.hash(state);
@@ -45,8 +44,8 @@ impl Hash for Labelled<'_> {
     }
 }
 
-fn parts(key: &ServiceKey) -> Labelled<'_> {
-    Labelled([key.namespace(), key.group(), key.service()])
+fn parts(key: &ServiceKey) -> LabelKey<'_> {
+    LabelKey([key.namespace(), key.group(), key.service()])
 }
 
 /// All names of a directory core, indexed by their labels. A group is stored as a service without a
@@ -90,7 +89,7 @@ impl LabelIndex {
             }
             found.len() == MATCHES_MAX
         };
-        self.by_label.find(&Labelled([namespace, group, service]), visit);
+        self.by_label.find(&LabelKey([namespace, group, service]), visit);
         found.into_inner()
     }
 }

@@ -4,9 +4,9 @@
 //! the blocks: about 375 of them for 64,000 names. So a page costs well under 2 µs, and less than
 //! 10 µs at a million names.
 //!
-//! A search for a text visits all names. A block that was searched keeps its names joined in one
-//! text, so that the next search reads memory sequentially. This costs some 45 bytes a service and
-//! is dropped when the block changes.
+//! A substring search visits all names. A block that was searched caches its names joined in one
+//! string, so that the next search reads memory sequentially. This costs some 45 bytes a service
+//! and is dropped when the block changes.
 
 use crate::key::ServiceKey;
 use memchr::memmem::Finder;
@@ -15,7 +15,7 @@ use memchr::memmem::Finder;
 const BLOCK_ITEMS_MAX: usize = 256;
 
 /// Two neighbouring blocks with at most this many names together are merged.
-const BLOCK_ITEMS_JOIN: usize = 128;
+const BLOCK_ITEMS_MERGE: usize = 128;
 
 /// The names of one group, ordered by service name. Lives on the directory core.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub struct ServiceNames {
 #[derive(Debug, Default)]
 struct Block {
     keys: Vec<ServiceKey>,
-    /// The names of these keys, or absent.
+    /// The joined names, if they are cached.
     joined: Option<BlockText>,
 }
 
@@ -37,8 +37,8 @@ impl Block {
         Self { keys, joined: None }
     }
 
-    /// The keys, for changes. Drops the joined names.
-    fn change(&mut self) -> &mut Vec<ServiceKey> {
+    /// Drops the cached joined names.
+    fn keys_mut(&mut self) -> &mut Vec<ServiceKey> {
         self.joined = None;
         &mut self.keys
     }
@@ -54,7 +54,6 @@ struct BlockText {
 /// The position of one name in the text, and what it has in common with the previous name.
 #[derive(Debug, Clone, Copy)]
 struct NameEnd {
-    /// Where the name ends.
     end: u32,
     /// Length of the common prefix, bytes.
     prefix_len: u16,
@@ -135,7 +134,7 @@ impl ServiceNames {
         (at, block.keys.binary_search_by(|key| key.service().cmp(service)))
     }
 
-    /// True if it was not there before.
+    /// Returns true if the name is new.
     pub fn insert(&mut self, key: ServiceKey) -> bool {
         let (at, position) = self.locate(key.service());
         let Err(position) = position else { return false };
@@ -144,7 +143,7 @@ impl ServiceNames {
             self.blocks.push(Block::new(vec![key]));
             return true;
         };
-        let keys = block.change();
+        let keys = block.keys_mut();
         keys.insert(position, key);
         if keys.len() > BLOCK_ITEMS_MAX {
             let upper = keys.split_off(BLOCK_ITEMS_MAX / 2);
@@ -153,31 +152,31 @@ impl ServiceNames {
         true
     }
 
-    /// True if it was there.
+    /// Returns true if the name was present.
     pub fn remove(&mut self, service: &str) -> bool {
         let (at, Ok(position)) = self.locate(service) else { return false };
         self.count -= 1;
-        self.blocks[at].change().remove(position);
+        self.blocks[at].keys_mut().remove(position);
         if self.blocks[at].keys.is_empty() {
             self.blocks.remove(at);
         } else {
-            self.join(at);
+            self.merge(at);
         }
         true
     }
 
     /// Merges a small block with a small neighbour, so that deletions do not leave many tiny
     /// blocks.
-    fn join(&mut self, at: usize) {
+    fn merge(&mut self, at: usize) {
         let fits =
-            |left: &Block, right: &Block| left.keys.len() + right.keys.len() <= BLOCK_ITEMS_JOIN;
+            |left: &Block, right: &Block| left.keys.len() + right.keys.len() <= BLOCK_ITEMS_MERGE;
         let left = match self.blocks.get(at + 1) {
             Some(right) if fits(&self.blocks[at], right) => at,
             _ if at > 0 && fits(&self.blocks[at - 1], &self.blocks[at]) => at - 1,
             _ => return,
         };
         let mut right = self.blocks.remove(left + 1);
-        self.blocks[left].change().append(right.change());
+        self.blocks[left].keys_mut().append(right.keys_mut());
     }
 
     /// The names from a position on.
@@ -225,12 +224,12 @@ impl ServiceNames {
             match joined {
                 Some(joined) => joined.search(text, |at| found(&keys[at])),
                 None => {
-                    let holds = |key: &&ServiceKey| {
+                    let is_match = |key: &&ServiceKey| {
                         folded.clear();
                         folded.extend(key.service().bytes().map(|byte| byte.to_ascii_lowercase()));
                         text.find(&folded).is_some()
                     };
-                    keys.iter().filter(holds).for_each(&mut found);
+                    keys.iter().filter(is_match).for_each(&mut found);
                 }
             }
         }
@@ -260,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_ignores_case_in_joined_and_other_blocks() {
+    fn search_ignores_case_with_and_without_joined_names() {
         let mut list = ServiceNames::default();
         for name in ["OrderQuery", "Pay", "orderquery"] {
             list.insert(key(name));
@@ -275,7 +274,6 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
-        /// Behaves like an ordered set, with enough names for splits and merges.
         #[test]
         fn behaves_like_an_ordered_set(
             steps in proptest::collection::vec((0u16..1_200, 0u8..5), 1..6_000),
@@ -301,19 +299,19 @@ mod tests {
             prop_assert_eq!(names(list.starting_at(&from)), after);
             // With no, some or all blocks joined, and with blocks left joined by earlier searches.
             for (text, joins) in [("7", 0), ("7", 1), ("s00", 9), ("07", 9), ("70s", 9), (&from, 0)] {
-                let (mut holding, mut joins) = (Vec::new(), joins);
-                list.search(&Finder::new(text), &mut joins, |key| holding.push(key.service()));
+                let (mut matches, mut joins) = (Vec::new(), joins);
+                list.search(&Finder::new(text), &mut joins, |key| matches.push(key.service()));
                 let expected: Vec<_> = model.iter().filter(|name| name.contains(text)).collect();
-                prop_assert_eq!(holding, expected, "{}", text);
+                prop_assert_eq!(matches, expected, "{}", text);
             }
-            let gone: Vec<_> = model.iter().step_by(300).cloned().collect();
-            for name in gone {
+            let removed: Vec<_> = model.iter().step_by(300).cloned().collect();
+            for name in removed {
                 prop_assert!(list.remove(&name) && model.remove(&name));
             }
-            let mut holding = Vec::new();
-            list.search(&Finder::new("0"), &mut 0, |key| holding.push(key.service()));
+            let mut matches = Vec::new();
+            list.search(&Finder::new("0"), &mut 0, |key| matches.push(key.service()));
             let expected: Vec<_> = model.iter().filter(|name| name.contains('0')).collect();
-            prop_assert_eq!(holding, expected);
+            prop_assert_eq!(matches, expected);
             for name in &model {
                 prop_assert!(list.remove(name));
             }
@@ -328,10 +326,10 @@ mod tests {
         ) {
             let mut list = ServiceNames::default();
             all.iter().for_each(|name| assert!(list.insert(key(name))));
-            let mut holding = Vec::new();
-            list.search(&Finder::new(&text), &mut 9, |key| holding.push(key.service()));
+            let mut matches = Vec::new();
+            list.search(&Finder::new(&text), &mut 9, |key| matches.push(key.service()));
             let expected: Vec<_> = all.iter().filter(|name| name.contains(&*text)).collect();
-            prop_assert_eq!(holding, expected, "{}", text);
+            prop_assert_eq!(matches, expected, "{}", text);
         }
 
         #[test]
@@ -343,7 +341,7 @@ mod tests {
             for number in (0..10_000).filter(|number| number % (keep * 50) != 0) {
                 list.remove(&format!("s{number:05}"));
             }
-            prop_assert!(list.blocks.len() <= 1 + 2 * list.len() / BLOCK_ITEMS_JOIN + 1);
+            prop_assert!(list.blocks.len() <= 1 + 2 * list.len() / BLOCK_ITEMS_MERGE + 1);
         }
     }
 }

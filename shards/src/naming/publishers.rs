@@ -28,9 +28,9 @@ struct Index(HashMap<ClientKey, u32, RandomState>);
 #[derive(Debug)]
 struct Entry {
     client: ClientKey,
-    /// Changes with the publication. On a node that runs alone it has only flags.
+    /// Changes with the publication. On a standalone node it has only flags.
     version: u32,
-    /// `None` once withdrawn, until the entries are packed.
+    /// `None` once withdrawn, until the entries are compacted.
     publication: Option<Box<Publication>>,
 }
 
@@ -39,7 +39,7 @@ const _: () = assert!(size_of::<Entry>() <= 24);
 
 /// The effect of [`Publishers::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Put {
+pub enum PutOutcome {
     First,
     /// With the number of instances it had before.
     Replaced(usize),
@@ -69,7 +69,7 @@ impl Publishers {
             .filter_map(|entry| Some((entry.client, entry.version, entry.publication.as_deref()?)))
     }
 
-    /// All instances that are shown, in order.
+    /// All instances that are not hidden, in order.
     pub fn hosts(&self) -> impl Iterator<Item = &Host> {
         let publications = self.entries.iter().filter_map(|entry| entry.publication.as_deref());
         publications.flat_map(Publication::visible)
@@ -77,38 +77,34 @@ impl Publishers {
 
     /// Publications from a position on, with their positions. These stay valid until one is
     /// withdrawn.
-    pub fn from(&self, at: u32) -> impl Iterator<Item = (u32, ClientKey, &Publication)> {
+    pub fn iter_from(&self, at: u32) -> impl Iterator<Item = (u32, ClientKey, &Publication)> {
         let entries = (at..).zip(self.entries.get(at as usize..).unwrap_or_default());
         entries.filter_map(|(at, entry)| Some((at, entry.client, entry.publication.as_deref()?)))
     }
 
-    /// What a client publishes.
     pub fn get(&self, client: ClientKey) -> Option<&Publication> {
         self.entries[self.find(client)?].publication.as_deref()
     }
 
-    /// What a client publishes.
     pub fn get_mut(&mut self, client: ClientKey) -> Option<&mut Publication> {
         let at = self.find(client)?;
         self.entries[at].publication.as_deref_mut()
     }
 
-    /// What a client publishes, and its version.
     pub fn versioned(&self, client: ClientKey) -> Option<(u32, &Publication)> {
         let entry = &self.entries[self.find(client)?];
         Some((entry.version, entry.publication.as_deref()?))
     }
 
-    /// Sets the version of what a client publishes. Returns the one before.
+    /// Sets the version of a client's publication. Returns the previous one.
     pub fn set_version(&mut self, client: ClientKey, version: u32) -> u32 {
         let Some(at) = self.find(client) else { return 0 };
         let before = std::mem::replace(&mut self.entries[at].version, version);
-        self.retained += u32::from(Flags::RETAINED.are_in(version));
-        self.retained -= u32::from(Flags::RETAINED.are_in(before));
+        self.retained += u32::from(Flags::RETAINED.are_set_in(version));
+        self.retained -= u32::from(Flags::RETAINED.are_set_in(before));
         before
     }
 
-    /// Gives a client another key.
     pub fn rename(&mut self, client: ClientKey, to: ClientKey) {
         let Some(at) = self.find(client) else { return };
         self.entries[at].client = to;
@@ -128,20 +124,19 @@ impl Publishers {
         }
     }
 
-    /// Sets what a client publishes.
     pub fn put(
         &mut self,
         client: ClientKey,
         publication: Box<Publication>,
         hasher: &RandomState,
-    ) -> Put {
+    ) -> PutOutcome {
         if let Some(at) = self.find(client) {
             let stored = &mut self.entries[at].publication;
             if stored.as_ref() == Some(&publication) {
-                return Put::Same;
+                return PutOutcome::Same;
             }
             let before = stored.replace(publication);
-            return Put::Replaced(before.map_or(0, |before| before.hosts().len()));
+            return PutOutcome::Replaced(before.map_or(0, |before| before.hosts().len()));
         }
         let at = self.entries.len() as u32;
         if self.entries.len() == self.entries.capacity() {
@@ -158,7 +153,7 @@ impl Publishers {
             None if self.live as usize > LINEAR_MAX => self.build_index(hasher),
             None => {}
         }
-        Put::First
+        PutOutcome::First
     }
 
     /// The number of instances withdrawn; `None` if the client published nothing.
@@ -166,20 +161,21 @@ impl Publishers {
         let at = self.find(client)?;
         let before = self.entries[at].publication.take();
         self.live -= 1;
-        self.retained -= u32::from(Flags::RETAINED.are_in(self.entries[at].version));
+        self.retained -= u32::from(Flags::RETAINED.are_set_in(self.entries[at].version));
         if let Some(index) = &mut self.index {
             index.0.remove(&client);
         }
         if self.live == 0 {
             *self = Self::default();
         } else if self.entries.len() > 2 * self.len() + LINEAR_MAX / 4 {
-            self.pack(hasher);
+            self.compact(hasher);
         }
         Some(before.map_or(0, |before| before.hosts().len()))
     }
 
-    /// Removes withdrawn entries. Called only after as many withdrawals, so each costs little.
-    fn pack(&mut self, hasher: &RandomState) {
+    /// Removes withdrawn entries. Called only after as many withdrawals, so the amortized cost is
+    /// low.
+    fn compact(&mut self, hasher: &RandomState) {
         self.entries.retain(|entry| entry.publication.is_some());
         self.entries.shrink_to_fit();
         self.index = None;
@@ -225,7 +221,7 @@ mod tests {
     }
 
     proptest! {
-        /// Behaves like an ordered list, with enough connections for the index and for packing.
+        /// Behaves like an ordered list, with enough connections for the index and for compaction.
         #[test]
         fn publishers_keep_registration_order(
             steps in proptest::collection::vec((0u32..60, 0i64..4), 0..600),
@@ -234,20 +230,20 @@ mod tests {
             let mut publishers = Publishers::default();
             let mut model: Vec<(u32, i64)> = Vec::new();
             for (slot, port) in steps {
-                let at = model.iter().position(|(there, _)| *there == slot);
+                let at = model.iter().position(|(other, _)| *other == slot);
                 if port == 0 {
                     let removed = at.map(|at| model.remove(at)).is_some();
                     prop_assert_eq!(publishers.withdraw(client(slot), &hasher).is_some(), removed);
                 } else {
                     let expected = match at {
-                        Some(at) if model[at].1 == port => Put::Same,
+                        Some(at) if model[at].1 == port => PutOutcome::Same,
                         Some(at) => {
                             model[at].1 = port;
-                            Put::Replaced(1)
+                            PutOutcome::Replaced(1)
                         }
                         None => {
                             model.push((slot, port));
-                            Put::First
+                            PutOutcome::First
                         }
                     };
                     let put = publishers.put(client(slot), publication(port), &hasher);
@@ -256,9 +252,9 @@ mod tests {
                 prop_assert_eq!(publishers.len(), model.len());
                 prop_assert!(publishers.entries.len() <= 2 * model.len() + 5);
             }
-            let shown: Vec<i64> = publishers.hosts().map(|host| i64::from(host.port())).collect();
+            let ports: Vec<i64> = publishers.hosts().map(|host| i64::from(host.port())).collect();
             let expected: Vec<i64> = model.iter().map(|(_, port)| *port).collect();
-            prop_assert_eq!(shown, expected);
+            prop_assert_eq!(ports, expected);
         }
     }
 }

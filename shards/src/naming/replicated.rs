@@ -52,7 +52,6 @@ pub struct Cluster {
     pub metadata: Box<str>,
 }
 
-/// One persistent instance.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PersistentInstance {
     /// Revision of the whole replicated state when it was registered. A health change does not
@@ -119,8 +118,7 @@ pub struct Override {
     pub metadata: Pairs<'static>,
 }
 
-/// Default check port of a cluster.
-const CHECK_PORT: i32 = 80;
+const DEFAULT_CHECK_PORT: i32 = 80;
 /// Default health checker of a cluster.
 pub const TCP: &str = r#"{"type":"TCP"}"#;
 
@@ -163,7 +161,7 @@ impl Checker {
 
     /// The JSON that is stored and shown.
     pub fn json(&self) -> String {
-        let (kind, texts): (&str, &[(&str, &str)]) = match self {
+        let (kind, members): (&str, &[(&str, &str)]) = match self {
             Checker::Tcp => ("TCP", &[]),
             Checker::None => ("NONE", &[]),
             Checker::Http { path, headers, .. } => {
@@ -174,7 +172,7 @@ impl Checker {
             }
         };
         let mut out = format!("{{\"type\":\"{kind}\"").into_bytes();
-        for (key, value) in texts {
+        for (key, value) in members {
             out.extend_from_slice(format!(",\"{key}\":").as_bytes());
             json::write_string(&mut out, value);
         }
@@ -205,17 +203,14 @@ pub struct CheckTarget {
 }
 
 impl Entry {
-    /// The persistent instance with this address.
     pub fn instance(&self, ip: &str, port: i32) -> Option<&Arc<PersistentInstance>> {
         find_instance(&self.instances, ip, port).ok().map(|at| &self.instances[at])
     }
 
-    /// The override of an instance.
     pub fn instance_override(&self, ip: &str, port: i32, cluster: &str) -> Option<&Arc<Override>> {
         find_override(&self.overrides, ip, port, cluster).ok().map(|at| &self.overrides[at])
     }
 
-    /// The explicit settings of a cluster.
     pub fn cluster(&self, name: &str) -> Option<&Arc<Cluster>> {
         let clusters = &self.explicit.as_ref()?.clusters;
         let at = clusters.binary_search_by(|cluster| (*cluster.name).cmp(name)).ok()?;
@@ -236,7 +231,6 @@ impl Entry {
         if host.is_from_kubernetes() { (Checker::None, None) } else { self.checker(host.cluster()) }
     }
 
-    /// The health check of one instance.
     pub fn check_target(&self, instance: &PersistentInstance) -> CheckTarget {
         let host = &instance.host;
         let (checker, port) = self.host_checker(host);
@@ -257,7 +251,6 @@ impl Entry {
         }
     }
 
-    /// Whether nothing is left of it.
     pub fn is_empty(&self) -> bool {
         self.explicit.is_none() && self.instances.is_empty() && self.overrides.is_empty()
     }
@@ -285,11 +278,10 @@ pub fn find_override(
 }
 
 impl Cluster {
-    /// A cluster with default settings.
     pub fn with_defaults(name: &str) -> Self {
         Self {
             name: name.into(),
-            check_port: CHECK_PORT,
+            check_port: DEFAULT_CHECK_PORT,
             use_instance_port: true,
             checker: TCP.into(),
             metadata: "{}".into(),
@@ -313,7 +305,6 @@ impl Override {
     }
 }
 
-/// Sets one key.
 pub fn set_key(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'static>) {
     match pairs.0.iter_mut().find(|(existing, _)| existing == key) {
         Some((_, old)) => *old = value.clone(),

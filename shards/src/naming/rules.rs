@@ -15,7 +15,7 @@ pub struct NamingSettings {
     pub fuzzy_matches_max: usize,
     /// `nacos.naming.clean.empty-service.interval`: time between two scans, ms.
     pub empty_scan_ms: u64,
-    /// `nacos.naming.clean.empty-service.expired-time`: least age of an empty service, ms.
+    /// `nacos.naming.clean.empty-service.expired-time`: minimum age of an empty service, ms.
     pub empty_expired_ms: u64,
     /// `nacos.naming.clean.expired-metadata.interval`: time between two scans for overrides of
     /// instances that are not registered, ms.
@@ -31,8 +31,8 @@ pub struct NamingSettings {
     /// `nacos.naming.client.expired.time`: a client without heartbeats for this time is removed,
     /// ms.
     pub client_expired_ms: u32,
-    /// `nacre.naming.sudden-loss`: the share of a service's instances that the end of a node may
-    /// take at once. If it is more, they stay for as long again.
+    /// `nacre.naming.sudden-loss`: the share of a service's instances that the loss of a node may
+    /// remove at once. If more would be removed, they are retained for another expiry period.
     pub sudden_loss: f32,
     /// `nacre.naming.redirect-grace-ms`: how long the instances of a redirected client stay listed
     /// after its connection has ended.

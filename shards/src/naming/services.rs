@@ -36,10 +36,10 @@ pub struct ServiceSettings {
     pub selector: Box<str>,
 }
 
-/// Numbers of polling clients' subscriptions (`owner/poller.rs`). Boxed in [`Service`], because
+/// Indexes of polling clients' subscriptions (`owner/poller.rs`). Boxed in [`Service`], because
 /// nearly every service has none.
 #[derive(Debug, Default)]
-pub struct PollerNumbers(pub Vec<u32>);
+pub struct PollerIndexes(pub Vec<u32>);
 
 /// The replicated state of a service, and the owner core's bookkeeping for it. Boxed in
 /// [`Service`], because nearly every service has ephemeral instances only.
@@ -61,7 +61,7 @@ pub struct ReplicatedPart {
 }
 
 impl ReplicatedPart {
-    /// Whether nothing here must be kept.
+    /// Whether it holds no state that must be kept.
     pub fn is_idle(&self) -> bool {
         self.entry.is_none() && self.claimed_until_ms == 0 && !self.check_queued
     }
@@ -101,10 +101,9 @@ pub struct Service {
     /// Its replicated state; absent for nearly all services.
     pub replicated: Option<Box<ReplicatedPart>>,
     /// Its subscriptions of polling clients; absent for nearly all services, never empty.
-    pub pollers: Option<Box<PollerNumbers>>,
+    pub pollers: Option<Box<PollerIndexes>>,
 }
 
-/// The instances of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceCounts {
     pub instances: u32,
@@ -143,12 +142,10 @@ impl Service {
         }
     }
 
-    /// Its replicated state.
     pub fn entry(&self) -> Option<&Arc<Entry>> {
         self.replicated.as_ref()?.entry.as_ref()
     }
 
-    /// Whether it has persistent instances.
     pub fn has_persistent(&self) -> bool {
         self.entry().is_some_and(|entry| !entry.instances.is_empty())
     }
@@ -170,15 +167,14 @@ impl Service {
         let entry = self.entry();
         let stored = entry.into_iter().flat_map(|entry| entry.instances.iter());
         let hosts = self.publishers.hosts().chain(stored.map(|stored| &stored.host));
-        hosts.map(|host| self.edited(host))
+        hosts.map(|host| self.with_override(host))
     }
 
-    /// How many instances it has, if that was counted since the last change.
+    /// The instance counts, if they were computed since the last change.
     pub fn cached_counts(&self) -> Option<InstanceCounts> {
         self.counts.get()
     }
 
-    /// How many instances it has.
     pub fn counts(&self) -> InstanceCounts {
         self.counts.get().unwrap_or_else(|| {
             let mut counts = InstanceCounts { instances: 0, healthy: 0, any_enabled: false };
@@ -193,7 +189,7 @@ impl Service {
     }
 
     /// An instance with the administrators' override, if there is one.
-    pub fn edited<'a>(&'a self, host: &'a Host) -> Cow<'a, Host> {
+    pub fn with_override<'a>(&'a self, host: &'a Host) -> Cow<'a, Host> {
         let over = self
             .entry()
             .filter(|entry| !entry.overrides.is_empty())
@@ -252,9 +248,10 @@ impl Service {
         self.bodies.get_or_insert_default()
     }
 
-    /// To be called when publishers changed: sets a new revision and drops what was built.
+    /// Call when publishers changed: sets a new revision and drops the cached view, bodies and
+    /// counts.
     pub fn changed(&mut self, now_ms: u64, unix_ms: u64) {
-        // A revision that no view has is used again, so that a burst does not outrun the clock.
+        // A revision without a view is reused, so that a burst does not outrun the clock.
         self.revision = unix_ms.max(self.revision + u64::from(self.view.is_some()));
         self.changed_ms = now_ms;
         self.view = None;
@@ -265,8 +262,9 @@ impl Service {
     /// Whether it can be removed: it has no publishers or subscribers, and no state or report must
     /// be kept.
     pub fn is_idle(&self) -> bool {
-        let logged = self.replicated.as_ref().is_some_and(|logged| !logged.is_idle());
-        let is_referenced = self.listed || self.name_queued || logged;
+        let has_replicated =
+            self.replicated.as_ref().is_some_and(|has_replicated| !has_replicated.is_idle());
+        let is_referenced = self.listed || self.name_queued || has_replicated;
         let is_watched = !self.interest.is_empty() || self.pollers.is_some();
         self.publishers.is_empty() && !is_referenced && !is_watched
     }
@@ -279,7 +277,7 @@ pub struct Services {
     by_key: Index,
     slots: Vec<Slot>,
     free: Vec<u32>,
-    /// The highest revision that was shown of services that are not in the table (any more).
+    /// The highest revision that was served for a service that is not, or no longer, in the table.
     floor: u64,
     /// The highest revision with which a service was created.
     created: u64,
@@ -297,18 +295,16 @@ impl Services {
         Self { by_key, slots: Vec::new(), free: Vec::new(), floor: 0, created: 0 }
     }
 
-    /// New services get only revisions above this one, and missing ones are shown with none below
-    /// it.
+    /// New services get only revisions above this one, and missing ones are served with at least
+    /// this one.
     pub fn raise_floor(&mut self, revision: u64) {
         self.floor = self.floor.max(revision);
     }
 
-    /// See [`Services::raise_floor`].
     pub fn floor(&self) -> u64 {
         self.floor
     }
 
-    /// The highest revision with which a service was created.
     pub fn created(&self) -> u64 {
         self.created
     }
@@ -336,7 +332,6 @@ impl Services {
         self.slots.len() as u32
     }
 
-    /// The service in this slot, if any.
     pub fn at(&self, slot: u32) -> Option<&Service> {
         self.slots.get(slot as usize)?.service.as_deref()
     }
@@ -353,13 +348,11 @@ impl Services {
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)
     }
 
-    /// Like [`Services::get`], but read-only.
     pub fn peek(&self, id: ServiceId) -> Option<&Service> {
         let slot = self.slots.get(id.slot as usize)?;
         slot.service.as_deref().filter(|_| slot.generation == id.generation)
     }
 
-    /// The service of this name; created if it is missing.
     pub fn get_or_create(&mut self, key: &ServiceKey, unix_ms: u64) -> (ServiceId, &mut Service) {
         let id = self.find(key).unwrap_or_else(|| self.insert(key.clone(), unix_ms));
         let service = self.slots[id.slot as usize].service.as_deref_mut();
@@ -391,7 +384,7 @@ impl Services {
         self.free.push(id.slot);
     }
 
-    /// The revision to show for a service that is not in the table. If it is created later, it
+    /// The revision to serve for a service that is not in the table. If it is created later, it
     /// starts with a higher one.
     pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
         self.floor = self.floor.max(unix_ms);

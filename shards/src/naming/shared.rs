@@ -18,7 +18,6 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// One service.
     pub fn get(&self, key: &ServiceKey) -> Option<&Arc<Entry>> {
         find(&self.entries, key).ok().map(|at| &self.entries[at])
     }
@@ -51,7 +50,7 @@ impl Default for ServiceTables {
 }
 
 impl ServiceTables {
-    /// Rises with every batch that changes a service.
+    /// Increases with every batch that changes a service.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
@@ -61,12 +60,10 @@ impl ServiceTables {
         self.versions[slot as usize].load(Ordering::Acquire) > version
     }
 
-    /// The table of one slot, as it is now.
     pub fn slot(&self, slot: u32) -> Arc<Slot> {
         self.slots[slot as usize].load_full()
     }
 
-    /// One service, as it is now.
     pub fn get(&self, key: &ServiceKey) -> Option<Arc<Entry>> {
         self.slots[key.slot() as usize].load().get(key).cloned()
     }

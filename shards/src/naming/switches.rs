@@ -123,10 +123,6 @@ impl From<SwitchError> for std::borrow::Cow<'static, str> {
 }
 
 impl Switches {
-    /// Sets one entry.
-    ///
-    /// # Errors
-    /// Nacos' text, or ours where it has none: an unknown entry, or an invalid value.
     pub fn set(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         if value.len() > SWITCH_VALUE_BYTES_MAX {
             return Err(invalid(format!("value is longer than {SWITCH_VALUE_BYTES_MAX} bytes")));
@@ -146,7 +142,7 @@ impl Switches {
                 Ok(())
             }
             "distroThreshold" => {
-                let threshold: f32 = value.trim().parse().map_err(|_| no_number(value))?;
+                let threshold: f32 = value.trim().parse().map_err(|_| not_a_number(value))?;
                 if threshold.is_nan() || threshold <= 0.0 {
                     return Err(invalid(format!(
                         "distroThreshold can not be zero or negative: {value}"
@@ -221,9 +217,9 @@ impl Switches {
     }
 
     fn set_push_version(&mut self, value: &str) -> Result<(), SwitchError> {
-        let wrong = || invalid("illegal push version, must be <java|python|c|go|csharp>:<x.y.z>");
-        let (client, version) = value.split_once(':').ok_or_else(wrong)?;
-        let at = PUSH_CLIENTS.iter().position(|known| *known == client).ok_or_else(wrong)?;
+        let error = || invalid("illegal push version, must be <java|python|c|go|csharp>:<x.y.z>");
+        let (client, version) = value.split_once(':').ok_or_else(error)?;
+        let at = PUSH_CLIENTS.iter().position(|name| *name == client).ok_or_else(error)?;
         let mut parts = version.split('.');
         let is_number = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
         if parts.clone().count() != 3 || !parts.all(is_number) {
@@ -265,12 +261,12 @@ fn invalid(reason: impl Into<String>) -> SwitchError {
     SwitchError::InvalidValue(reason.into())
 }
 
-fn no_number(value: &str) -> SwitchError {
+fn not_a_number(value: &str) -> SwitchError {
     SwitchError::NotANumber(truncated(value))
 }
 
 fn parse_integer(value: &str, min: i64, too_small: &str) -> Result<i64, SwitchError> {
-    let number: i64 = value.trim().parse().map_err(|_| no_number(value))?;
+    let number: i64 = value.trim().parse().map_err(|_| not_a_number(value))?;
     if number < min { Err(invalid(too_small)) } else { Ok(number) }
 }
 
@@ -297,34 +293,30 @@ fn status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     if value.is_empty() || value == "null" {
         return Ok(None);
     }
-    let known = STATUSES.iter().find(|known| **known == value);
-    known.map(|known| Some(*known)).ok_or_else(|| {
+    let status = STATUSES.iter().find(|status| **status == value);
+    status.map(|status| Some(*status)).ok_or_else(|| {
         invalid(format!("illegal server status, must be one of {}", STATUSES.join(", ")))
     })
 }
 
-/// The entries that were set, the latest last. Each is there once, `pushVersion` once per client.
+/// The entries that were set, in order. Each occurs once, `pushVersion` once per client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SwitchValues(Vec<(Box<str>, Box<str>)>);
 
 impl SwitchValues {
     /// Sets an entry, replacing its previous value. A rejected one changes nothing.
-    ///
-    /// # Errors
-    /// As [`Switches::set`].
     pub fn put(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         self.effective().set(entry, value)?;
-        self.0.retain(|(known, kept)| !is_same_switch(known, kept, entry, value));
+        self.0.retain(|(old_entry, old_value)| !is_same_switch(old_entry, old_value, entry, value));
         self.0.push((entry.into(), value.into()));
         Ok(())
     }
 
-    /// Entries and values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(entry, value)| (&**entry, &**value))
     }
 
-    /// The defaults with all of these set.
+    /// The default switches with these entries applied.
     pub fn effective(&self) -> Switches {
         let mut switches = Switches::default();
         for (entry, value) in self.iter() {
@@ -344,7 +336,6 @@ impl SwitchValues {
     }
 }
 
-/// Whether both entries set the same switch.
 fn is_same_switch(old_entry: &str, old_value: &str, entry: &str, value: &str) -> bool {
     let client = |value: &str| value.split(':').next().unwrap_or_default().to_owned();
     old_entry == entry && (entry != "pushVersion" || client(old_value) == client(value))
@@ -396,9 +387,6 @@ impl SharedSwitches {
     }
 
     /// Sets an entry on this node only, until the node stops or the entry is set for all nodes.
-    ///
-    /// # Errors
-    /// As [`Switches::set`].
     pub fn set_local(&self, entry: &str, value: &str) -> Result<(), SwitchError> {
         Switches::default().set(entry, value)?;
         self.0.rcu(|current| {
@@ -415,7 +403,9 @@ impl SharedSwitches {
             let mut local = current.local.clone();
             for (entry, value) in replicated.iter() {
                 if !current.replicated.has(entry, value) {
-                    local.0.retain(|(known, kept)| !is_same_switch(known, kept, entry, value));
+                    local.0.retain(|(old_entry, old_value)| {
+                        !is_same_switch(old_entry, old_value, entry, value)
+                    });
                 }
             }
             SwitchSnapshot::new(replicated.clone(), local)

@@ -32,7 +32,7 @@ impl Flags {
     }
 
     /// Whether a version has all of these flags.
-    pub fn are_in(self, version: u32) -> bool {
+    pub fn are_set_in(self, version: u32) -> bool {
         Self::from_version(version).contains(self)
     }
 
@@ -40,7 +40,6 @@ impl Flags {
         self.0 & other.0 == other.0
     }
 
-    /// The version that has this counter and these flags.
     pub fn to_version(self, counter: u32) -> u32 {
         if self == Self::NONE { counter } else { PREFIX | self.0 | counter & COUNTER }
     }
@@ -70,7 +69,7 @@ mod tests {
             assert_eq!(Flags::from_version(next(counter)), Flags::NONE);
             assert_ne!(next(counter), 0);
             let version = Flags::RETAINED.to_version(counter);
-            assert!(Flags::RETAINED.are_in(version) && !Flags::SLOW_REDO.are_in(version));
+            assert!(Flags::RETAINED.are_set_in(version) && !Flags::SLOW_REDO.are_set_in(version));
         }
         assert_eq!((Flags::RETAINED | Flags::SLOW_REDO).to_version(7), 0xff00_0007);
     }

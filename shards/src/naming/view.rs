@@ -44,7 +44,7 @@ impl Filter {
     }
 }
 
-/// A service's explicit settings, made through the console or the API; registering makes none.
+/// A service's explicit settings, set through the console or the API; a registration creates none.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ServiceMetadata {
     /// Share of healthy instances at or below which all are shown healthy; negative counts as 0.
@@ -113,7 +113,7 @@ pub struct Frame<'a> {
 }
 
 /// Up to this many instances or clusters, equal ones are found by comparing all pairs.
-const COMPARED_MAX: usize = 8;
+const LINEAR_SEARCH_MAX: usize = 8;
 
 impl View {
     /// Builds the view. Equal instances are shown once (`naming.md` 5.1). About 0.1 µs an instance.
@@ -124,7 +124,7 @@ impl View {
             writer.push(host);
         }
         writer.text.extend_from_slice(TAIL_START.as_bytes());
-        tail(&mut writer.text, frame.revision, false);
+        write_tail(&mut writer.text, frame.revision, false);
         let body_bytes = writer.text.len();
         for host in hosts.iter().filter(|host| !host.enabled()) {
             writer.push(host);
@@ -181,12 +181,12 @@ impl View {
     /// `naming.md` 5.2. Lists for administrators are not limited to enabled instances.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
-        let protected = self.protects(&selected, filter.healthy_only);
+        let protected = self.is_protected(&selected, filter.healthy_only);
         let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
         let clusters = filter.clusters.as_deref();
         let frame = frame_bytes(&self.service, clusters, self.cache_ms, self.revision);
         let mut out = Vec::with_capacity(bytes.saturating_sub(1) + frame);
-        head(&mut out, &self.service, clusters, self.cache_ms);
+        write_head(&mut out, &self.service, clusters, self.cache_ms);
         for (at, span) in selected.iter().enumerate() {
             if at > 0 {
                 out.push(b',');
@@ -194,7 +194,7 @@ impl View {
             self.copy(&mut out, *span, protected);
         }
         out.extend_from_slice(TAIL_START.as_bytes());
-        tail(&mut out, self.revision, protected);
+        write_tail(&mut out, self.revision, protected);
         Bytes::from(out.into_boxed_slice())
     }
 
@@ -214,7 +214,7 @@ impl View {
     /// Whether so few instances are healthy that all are to be shown healthy. Applies only with
     /// metadata, and never to an empty list. With `healthy_only`, all selected ones are healthy
     /// anyway.
-    fn protects(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
+    fn is_protected(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|span| span.healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
@@ -240,7 +240,7 @@ struct Writer<'a> {
     text: Vec<u8>,
     spans: Vec<HostSpan>,
     clusters: Vec<Box<str>>,
-    /// The clusters after the first [`COMPARED_MAX`], by name.
+    /// The clusters after the first [`LINEAR_SEARCH_MAX`], by name.
     index: HashMap<&'a str, u32, RandomState>,
 }
 
@@ -252,7 +252,7 @@ impl<'a> Writer<'a> {
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
             + frame_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
         let mut text = Vec::with_capacity(bytes);
-        head(&mut text, frame.service, Some(""), frame.cache_ms);
+        write_head(&mut text, frame.service, Some(""), frame.cache_ms);
         Self {
             grouped,
             text,
@@ -284,12 +284,12 @@ impl<'a> Writer<'a> {
     }
 
     fn cluster(&mut self, name: &'a str) -> u32 {
-        let known = &self.clusters[..self.clusters.len().min(COMPARED_MAX)];
-        if let Some(at) = known.iter().position(|known| **known == *name) {
+        let listed = &self.clusters[..self.clusters.len().min(LINEAR_SEARCH_MAX)];
+        if let Some(at) = listed.iter().position(|listed| **listed == *name) {
             return at as u32;
         }
         let next = self.clusters.len() as u32;
-        if self.clusters.len() < COMPARED_MAX {
+        if self.clusters.len() < LINEAR_SEARCH_MAX {
             self.clusters.push(name.into());
             return next;
         }
@@ -311,7 +311,7 @@ pub(crate) fn legacy_tail(body: &[u8]) -> Option<(usize, Vec<u8>)> {
 
 const TAIL_START: &str = "],\"lastRefTime\":";
 
-fn head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, cache_ms: u64) {
+fn write_head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, cache_ms: u64) {
     out.extend_from_slice(b"{\"name\":");
     json::write_string(out, service.service());
     out.extend_from_slice(b",\"groupName\":");
@@ -325,7 +325,7 @@ fn head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, cache_m
     out.extend_from_slice(b",\"hosts\":[");
 }
 
-fn tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
+fn write_tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
     out.extend_from_slice(Digits::new(revision).as_str().as_bytes());
     out.extend_from_slice(b",\"checksum\":\"\",\"allIps\":false,\"reachProtectionThreshold\":");
     json::write_bool(out, protected);
@@ -356,7 +356,7 @@ fn frame_bytes(
 
 /// The hosts without duplicates; the first of equal ones is kept.
 fn distinct<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
-    if hosts.len() <= COMPARED_MAX {
+    if hosts.len() <= LINEAR_SEARCH_MAX {
         let repeated = (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
         if !repeated {
             return hosts;
@@ -367,7 +367,7 @@ fn distinct<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
 }
 
 /// A cache of filtered bodies of **one** service, on any core that often needs them. Holds at most
-/// [`FILTERED_BODIES_MAX`] of the newest revision it saw; further ones are built at each use.
+/// [`FILTERED_BODIES_MAX`] bodies of the latest revision; further ones are built at each use.
 #[derive(Debug, Default)]
 pub struct BodyCache {
     revision: u64,
@@ -384,18 +384,17 @@ impl BodyCache {
             self.entries.clear();
             self.revision = view.revision;
         }
-        if let Some((_, body)) = self.entries.iter().find(|(kept, _)| kept == filter) {
+        if let Some((_, body)) = self.entries.iter().find(|(cached, _)| cached == filter) {
             return body.clone();
         }
         let body = view.build_body(filter, true);
-        let kept_bytes: usize = self.entries.iter().map(|(_, body)| body.len()).sum();
-        if self.entries.len() < FILTERED_BODIES_MAX && kept_bytes < FILTERED_BYTES_MAX {
+        let cached_bytes: usize = self.entries.iter().map(|(_, body)| body.len()).sum();
+        if self.entries.len() < FILTERED_BODIES_MAX && cached_bytes < FILTERED_BYTES_MAX {
             self.entries.push((filter.clone(), body.clone()));
         }
         body
     }
 
-    /// Number of bodies in the cache.
     pub fn len(&self) -> usize {
         self.entries.len()
     }

@@ -1,6 +1,6 @@
 //! Checks registrations of ephemeral instances against the memory budget and the quotas.
 
-use crate::budget::{Rejection, quota};
+use crate::budget::{BudgetRejection, quota};
 use crate::key::{ClientKey, ServiceKey};
 use crate::naming::host::Publication;
 use crate::owner::context::Context;
@@ -17,12 +17,14 @@ pub(super) fn admit(
     key: &ServiceKey,
     publisher: Option<ClientKey>,
     publication: &Publication,
-) -> Result<(), Rejection> {
+) -> Result<(), BudgetRejection> {
     let budget = cx.env.tables.budget();
     let check = |growth| budget.check_growth(quota::account(key), growth, Default::default());
     let new = publication.footprint(key);
     let Err(rejection) = check(new) else { return Ok(()) };
-    let Some(service) = cx.services.service(key) else { return Err(budget.count(rejection)) };
+    let Some(service) = cx.services.service(key) else {
+        return Err(budget.count_rejection(rejection));
+    };
     let own = publisher.and_then(|publisher| service.publishers.get(publisher));
     let replaced = own.or_else(|| {
         let hosts = publication.hosts();
@@ -36,5 +38,5 @@ pub(super) fn admit(
         only.filter(|_| budget.can_buffer(new.bytes() as u64))
     });
     let checked = replaced.map_or(Err(rejection), |old| check(new - old.footprint(key)));
-    checked.map_err(|rejection| budget.count(rejection))
+    checked.map_err(|rejection| budget.count_rejection(rejection))
 }

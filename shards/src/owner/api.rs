@@ -27,10 +27,10 @@ impl OwnerState {
         let cx = &mut context!(self, now);
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
         let outcome = match call {
-            CheckedCall::Register { service, host, timeouts: beats } => {
+            CheckedCall::Register { service, host, timeouts } => {
                 let registration =
                     heartbeats.new_registration(cx, &service, host.ip(), host.port());
-                heartbeats.register(cx, retention, &service, (host, beats), registration, via)
+                heartbeats.register(cx, retention, &service, (host, timeouts), registration, via)
             }
             CheckedCall::Deregister { service, address } => {
                 heartbeats.api_deregister(cx, &service, &address);
@@ -39,11 +39,11 @@ impl OwnerState {
             CheckedCall::Edit { service, address, edit, mode } => {
                 edit::api_edit(cx.services, &service, &address, &edit, mode)
             }
-            CheckedCall::EditMany { service, instances: places, edit, mode } => {
-                edit::api_edit_many(cx.services, &service, &places, &edit, mode)
+            CheckedCall::EditMany { service, instances, edit, mode } => {
+                edit::api_edit_many(cx.services, &service, &instances, &edit, mode)
             }
-            CheckedCall::InstanceRefs { service, addresses: wanted, ephemeral } => {
-                Ok(edit::api_addresses(cx.services, &service, &wanted, ephemeral))
+            CheckedCall::InstanceRefs { service, addresses, ephemeral } => {
+                Ok(edit::api_addresses(cx.services, &service, &addresses, ephemeral))
             }
             CheckedCall::SetHealth { service, address, healthy } => {
                 edit::api_set_health(cx.services, &service, &address, healthy)
@@ -110,12 +110,12 @@ fn api_list(
     filter: Filter,
     must_exist: MustExist,
 ) -> Outcome {
-    let mut is_set = false;
+    let mut has_cluster_settings = false;
     let view = match cx.services.find(key) {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
-            is_set = must_exist == MustExist::Cluster
+            has_cluster_settings = must_exist == MustExist::Cluster
                 && service.entry().is_some_and(|entry| entry.cluster(name).is_some());
             service.view(cx.env.view_context())
         }
@@ -124,14 +124,16 @@ fn api_list(
             empty_view(key, revision, cx.env.view_context())
         }
     };
-    let is_known = match must_exist {
+    let exists = match must_exist {
         MustExist::Nothing => true,
         MustExist::Service => {
             cx.services.exists(key) && (view.is_empty() || view.has_clusters(&filter))
         }
-        MustExist::Cluster => cx.services.exists(key) && (is_set || view.has_clusters(&filter)),
+        MustExist::Cluster => {
+            cx.services.exists(key) && (has_cluster_settings || view.has_clusters(&filter))
+        }
     };
-    if !is_known {
+    if !exists {
         let text = format!(
             "service or cluster not found, namespace: {}, serviceName: {}, cluster: {}",
             key.namespace(),

@@ -8,8 +8,8 @@
 //! proposal is lost, the next result leads to another one. No instance is removed for being
 //! unhealthy.
 //!
-//! Instances of clients are among them if they ask for it (`health/opt_in_checks.rs`). Their results are
-//! judged at once ([`ClientCheckResult`]), by rules of their own.
+//! Clients' instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
+//! apply immediately ([`ClientCheckResult`]), with different thresholds.
 //!
 //! All times are running time of the process. A probe that timed out during a process stall is
 //! ignored.
@@ -34,7 +34,7 @@ use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
 /// Minimal delay of the first check, ms: as in Nacos.
-const FIRST_MS: u32 = 2_000;
+const FIRST_CHECK_MS: u32 = 2_000;
 
 /// Delay, ms, after which an instance is tried again if its host already has
 /// [`CHECKS_PER_HOST_MAX`] probes in flight. A random delay of up to the same length is added.
@@ -44,10 +44,10 @@ const POSTPONED_MS: u64 = 128;
 pub const CLIENT_REVISION: u64 = u64::MAX;
 
 /// Time between two checks of a client's instance, ms, give or take a tenth.
-const CLIENT_MS: u32 = 20_000;
+const CLIENT_INTERVAL_MS: u32 = 20_000;
 
 /// Failures in a row after which a client's instance is hidden.
-const HIDDEN_AFTER: u16 = 3;
+const FAILURES_TO_HIDE: u16 = 3;
 
 /// The properties of an instance that its checks depend on. A service has one instance at an
 /// address.
@@ -59,7 +59,7 @@ pub struct CheckedInstance<'a> {
     pub port: i32,
     /// The port to probe.
     pub check_port: i32,
-    /// The kind of probe; `None`: that of its cluster cannot be sent.
+    /// The kind of probe; `None` if its cluster's checker is unusable.
     pub probe: Option<Probe>,
     /// The replicated health.
     pub healthy: bool,
@@ -68,7 +68,6 @@ pub struct CheckedInstance<'a> {
     pub revision: u64,
 }
 
-/// The environment of all operations here.
 pub struct CheckContext<'a> {
     /// Running time of the process, ms.
     pub now_ms: u64,
@@ -77,7 +76,7 @@ pub struct CheckContext<'a> {
     pub switches: &'a Switches,
     pub policy: &'a Policy,
     pub wheel: &'a mut Wheel,
-    /// The nodes that share the checks; `None` on a node that runs alone.
+    /// The nodes that share the checks; `None` on a standalone node.
     pub members: Option<&'a Members>,
     /// No member serves the naming module, so no probe starts.
     pub is_paused: bool,
@@ -106,12 +105,12 @@ struct Record {
     generation: u32,
     tick: Tick,
     port: i32,
-    /// Number in [`Checks::probes`].
+    /// Index into [`Checks::probes`].
     probe: u32,
     check_port: u16,
     /// Number of consecutive results that contradict `healthy`.
     streak: u16,
-    /// When it became unhealthy, s; 0 if that was before this record.
+    /// When it became unhealthy, s; 0 if that was before this record was created.
     unhealthy_s: u32,
     state: State,
     /// The outcome of the last check.
@@ -130,7 +129,8 @@ pub struct CheckedState {
     pub unchecked: Option<SkipReason>,
     /// The last result, and when that check began.
     pub last: Option<(ProbeOutcome, u64)>,
-    /// When it became unhealthy; `None` if it is healthy, or was not when this node started.
+    /// When it became unhealthy; `None` if it is healthy, or was already unhealthy when this node
+    /// started.
     pub unhealthy_ms: Option<u64>,
 }
 
@@ -176,8 +176,7 @@ pub struct Checks {
     /// Due records with their generations, in order. May contain removed ones.
     queue: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
-    /// Number of gRPC probes in flight.
-    calls: usize,
+    grpc_in_flight: usize,
     /// Number of clients' instances.
     ephemeral: usize,
     /// Number of probes in flight by host.
@@ -199,7 +198,7 @@ impl Checks {
             index: Index::new(hasher.clone()),
             queue: VecDeque::new(),
             in_flight: Slab::default(),
-            calls: 0,
+            grpc_in_flight: 0,
             ephemeral: 0,
             hosts: HashMap::with_hasher(hasher.clone()),
             probes: Interner::new(hasher),
@@ -211,7 +210,6 @@ impl Checks {
         }
     }
 
-    /// For the metrics.
     pub fn counters(&self) -> CheckCounters {
         let unchecked: usize = self.counters.unchecked.iter().sum();
         CheckCounters {
@@ -222,7 +220,6 @@ impl Checks {
         }
     }
 
-    /// Whether there are clients' instances.
     pub fn has_clients(&self) -> bool {
         self.ephemeral > 0
     }
@@ -236,7 +233,7 @@ impl Checks {
     pub fn put(&mut self, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) -> bool {
         let CheckedInstance { service, ip, port, .. } = *instance;
         if let Some(at) = self.find((service, ip, port)) {
-            self.change(at, instance, context);
+            self.update(at, instance, context);
             return true;
         }
         if self.records.len() >= CHECKED_PER_CORE_MAX {
@@ -281,7 +278,7 @@ impl Checks {
     /// together.
     fn first_interval(&mut self, switches: &Switches) -> u32 {
         let bound = self.random_below(switches.tcp.max_ms);
-        FIRST_MS + self.random_below(bound)
+        FIRST_CHECK_MS + self.random_below(bound)
     }
 
     /// A random number below the bound; 0 for 0. (SplitMix64.)
@@ -294,7 +291,7 @@ impl Checks {
         ((high * u64::from(bound)) >> 32) as u32
     }
 
-    fn change(&mut self, at: u32, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) {
+    fn update(&mut self, at: u32, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) {
         let (probe, check_port) = self.intern_probe(instance);
         let record = &mut self.records[at];
         self.ephemeral -= usize::from(record.is_ephemeral());
@@ -424,14 +421,14 @@ impl Checks {
                 return;
             }
             let Some((at, generation)) = self.queue.pop_front() else { return };
-            let fits =
+            let is_current =
                 |record: &&Record| record.generation == generation && record.state == State::Due;
-            let Some(record) = self.records.get(at).filter(fits) else { continue };
+            let Some(record) = self.records.get(at).filter(is_current) else { continue };
             let host = record.ip.parse().expect("judged when it was put");
             let to = SocketAddr::new(host, record.check_port);
             let Some(probe) = self.probes.get(record.probe).clone() else { continue };
             let is_grpc = matches!(probe, Probe::Grpc(_));
-            if is_grpc && self.calls >= GRPC_CHECKS_IN_FLIGHT_MAX {
+            if is_grpc && self.grpc_in_flight >= GRPC_CHECKS_IN_FLIGHT_MAX {
                 self.postpone(at, context);
                 continue;
             }
@@ -441,7 +438,7 @@ impl Checks {
                 continue;
             }
             *probes += 1;
-            self.calls += usize::from(is_grpc);
+            self.grpc_in_flight += usize::from(is_grpc);
             match &probe {
                 Probe::Connect => self.counters.connects += 1,
                 Probe::Get(_) => self.counters.requests += 1,
@@ -450,7 +447,7 @@ impl Checks {
             }
             self.records[at].state = State::RunningProbe;
             self.generation = self.generation.wrapping_add(1);
-            let ticket = ProbeId {
+            let id = ProbeId {
                 slot: self.in_flight.insert(RunningProbe {
                     record: at,
                     record_generation: generation,
@@ -462,28 +459,28 @@ impl Checks {
                 }),
                 generation: self.generation,
             };
-            out.push(Check { id: ticket, to, probe });
+            out.push(Check { id, to, probe });
         }
     }
 
     fn postpone(&mut self, at: u32, context: &mut CheckContext<'_>) {
         self.counters.postponed += 1;
-        let more = u64::from(self.random_below(POSTPONED_MS as u32));
+        let jitter_ms = u64::from(self.random_below(POSTPONED_MS as u32));
         self.records[at].state = State::Idle;
-        self.arm(at, context.now_ms + POSTPONED_MS + more, context.wheel);
+        self.arm(at, context.now_ms + POSTPONED_MS + jitter_ms, context.wheel);
     }
 
     /// Handles the result of a probe. Returns the new status of an ephemeral instance.
     pub fn done(
         &mut self,
-        ticket: ProbeId,
+        id: ProbeId,
         outcome: ProbeOutcome,
         context: &mut CheckContext<'_>,
     ) -> Option<ClientCheckResult> {
-        let is_current = |probe: &&RunningProbe| probe.generation == ticket.generation;
-        self.in_flight.get(ticket.slot).filter(is_current)?;
-        let probe = self.in_flight.remove(ticket.slot)?;
-        self.calls -= usize::from(probe.is_grpc);
+        let is_current = |probe: &&RunningProbe| probe.generation == id.generation;
+        self.in_flight.get(id.slot).filter(is_current)?;
+        let probe = self.in_flight.remove(id.slot)?;
+        self.grpc_in_flight -= usize::from(probe.is_grpc);
         if let Some(probes) = self.hosts.get_mut(&probe.host) {
             *probes -= 1;
             if *probes == 0 {
@@ -501,15 +498,15 @@ impl Checks {
             _ => self.counters.failed += 1,
         }
         let at = probe.record;
-        let same = |record: &&mut Record| record.generation == probe.record_generation;
-        let record = self.records.get_mut(at).filter(same)?;
+        let is_same_record = |record: &&mut Record| record.generation == probe.record_generation;
+        let record = self.records.get_mut(at).filter(is_same_record)?;
         if record.state != State::RunningProbe {
             return None;
         }
         record.state = State::Idle;
         if record.is_ephemeral() {
-            let spread = CLIENT_MS / 5;
-            let interval_ms = CLIENT_MS - spread / 2 + self.random_below(spread);
+            let spread = CLIENT_INTERVAL_MS / 5;
+            let interval_ms = CLIENT_INTERVAL_MS - spread / 2 + self.random_below(spread);
             self.arm(at, probe.started_ms + u64::from(interval_ms), context.wheel);
             return self.evaluate_client(at, outcome, context.switches);
         }
@@ -518,8 +515,8 @@ impl Checks {
             Some(Probe::Query(_)) => context.switches.mysql,
             _ => context.switches.tcp,
         };
-        let took_ms = context.now_ms.saturating_sub(probe.started_ms);
-        record.interval_ms = next_interval(interval, record.interval_ms, outcome, took_ms);
+        let elapsed_ms = context.now_ms.saturating_sub(probe.started_ms);
+        record.interval_ms = next_interval(interval, record.interval_ms, outcome, elapsed_ms);
         let due_ms = (probe.started_ms + u64::from(record.interval_ms)).max(context.now_ms + 1);
         self.arm(at, due_ms, context.wheel);
         self.evaluate(at, outcome, context.switches);
@@ -547,7 +544,11 @@ impl Checks {
         } else {
             record.streak = record.streak.saturating_add(1);
             self.counters.became_unhealthy += u64::from(record.streak == 1);
-            if record.streak < HIDDEN_AFTER { CheckStatus::Unhealthy } else { CheckStatus::Hidden }
+            if record.streak < FAILURES_TO_HIDE {
+                CheckStatus::Unhealthy
+            } else {
+                CheckStatus::Hidden
+            }
         };
         let Record { service, ip, port, .. } = record;
         Some(ClientCheckResult { service: service.clone(), ip: ip.clone(), port: *port, status })
@@ -580,7 +581,6 @@ impl Checks {
         }
     }
 
-    /// Whether [`Checks::take_updates`] may return something.
     pub fn has_updates(&self) -> bool {
         !self.updates.is_empty()
     }
@@ -592,8 +592,9 @@ impl Checks {
         while updates.len() < max
             && let Some((at, generation)) = self.updates.pop_front()
         {
-            let fits = |record: &&mut Record| record.generation == generation && record.is_changing;
-            let Some(record) = self.records.get_mut(at).filter(fits) else { continue };
+            let is_current =
+                |record: &&mut Record| record.generation == generation && record.is_changing;
+            let Some(record) = self.records.get_mut(at).filter(is_current) else { continue };
             record.is_changing = false;
             let healthy = !record.healthy;
             match healthy {
@@ -622,24 +623,24 @@ impl Checks {
 /// The next interval, as in Nacos: it follows the duration of the probe, and failures move it
 /// towards the maximum.
 fn next_interval(
-    pace: CheckInterval,
+    bounds: CheckInterval,
     interval_ms: u32,
     outcome: ProbeOutcome,
-    took_ms: u64,
+    elapsed_ms: u64,
 ) -> u32 {
     let old = f64::from(interval_ms);
     let sample = match outcome {
         ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => return interval_ms,
-        ProbeOutcome::Passed => took_ms as f64,
+        ProbeOutcome::Passed => elapsed_ms as f64,
         ProbeOutcome::TimedOut | ProbeOutcome::Busy => old * 2.0,
         ProbeOutcome::Refused
         | ProbeOutcome::BadStatus
         | ProbeOutcome::DatabaseError
         | ProbeOutcome::ReadOnly
-        | ProbeOutcome::Failed => f64::from(pace.max_ms),
+        | ProbeOutcome::Failed => f64::from(bounds.max_ms),
     };
-    let next = pace.factor * old + (1.0 - pace.factor) * sample;
-    (next as u32).clamp(pace.min_ms, pace.max_ms)
+    let next = bounds.factor * old + (1.0 - bounds.factor) * sample;
+    (next as u32).clamp(bounds.min_ms, bounds.max_ms)
 }
 
 /// A health state that checks found and that differs from the replicated one.

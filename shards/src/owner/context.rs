@@ -1,5 +1,5 @@
-//! What heartbeats, retention, Distro and the request handlers work on: the time, the environment,
-//! the timers and the service table.
+//! The state that heartbeats, retention, Distro and the request handlers share: the time, the
+//! environment, the timers and the service table.
 //!
 //! Publications are added and removed through the context, so that the health checks of their
 //! instances start and end with them. It gives no access to any other component.
@@ -37,7 +37,7 @@ impl<'a> Context<'a> {
         self.env.run_time_ms(self.now)
     }
 
-    /// Sets what a client publishes. `version` is 0 unless another node has given it one. `Err` is
+    /// Sets a client's publication. `version` is 0 unless another node has assigned one. `Err` is
     /// Nacos' text if the service is persistent.
     pub fn put_version(
         &mut self,
@@ -46,26 +46,26 @@ impl<'a> Context<'a> {
         publication: Box<Publication>,
         version: u32,
     ) -> Result<ServiceId, String> {
-        let asks = opt_in_checks::opts_in(publisher, &publication);
-        let asked = self.health.checked_addresses(publisher, || self.services.service(key));
+        let opts_in = opt_in_checks::opts_in(publisher, &publication);
+        let checked = self.health.checked_addresses(publisher, || self.services.service(key));
         let (id, is_changed) =
             self.services.put_version(self.now, self.env, key, publisher, publication, version)?;
-        if is_changed && (asks || !asked.is_empty()) {
-            self.follow_asking(id, publisher, &asked);
+        if is_changed && (opts_in || !checked.is_empty()) {
+            self.update_checks(id, publisher, &checked);
         }
         Ok(id)
     }
 
     /// Removes what a client publishes.
     pub fn take(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
-        let asked = self.health.checked_addresses(publisher, || self.services.peek(id));
+        let checked = self.health.checked_addresses(publisher, || self.services.peek(id));
         self.services.take(self.now, self.env, id, publisher, cause);
-        if !asked.is_empty() {
-            self.follow_asking(id, publisher, &asked);
+        if !checked.is_empty() {
+            self.update_checks(id, publisher, &checked);
         }
     }
 
-    fn follow_asking(
+    fn update_checks(
         &mut self,
         id: ServiceId,
         publisher: ClientKey,
@@ -81,7 +81,6 @@ impl<'a> Context<'a> {
         );
     }
 
-    /// Sets the health of what a client publishes.
     pub fn set_healthy(&mut self, id: ServiceId, publisher: ClientKey, healthy: bool) {
         self.services.change_publication(
             self.now,

@@ -67,7 +67,6 @@ struct PatternState {
 }
 
 impl Directory {
-    /// For a node of this many cores.
     pub fn new(cores: usize, hasher: RandomState, rules: &NamingSettings) -> Self {
         Self {
             namespaces: HashMap::with_hasher(hasher.clone()),
@@ -81,12 +80,10 @@ impl Directory {
         }
     }
 
-    /// Number of names listed.
     pub fn names(&self) -> usize {
         self.names
     }
 
-    /// Number of patterns kept.
     pub fn patterns(&self) -> usize {
         self.patterns.len()
     }
@@ -147,8 +144,8 @@ impl Directory {
         (count, found)
     }
 
-    /// The services of a namespace whose group and name have these labels in DNS: two at most. With
-    /// an empty name the groups, with an empty group as well the namespace.
+    /// Finds at most two services of a namespace by the DNS labels of group and name. With an empty
+    /// name it finds groups; with an empty group as well, the namespace.
     pub fn find_by_labels(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
         let labels = self.labels.as_ref();
         labels.map_or(Vec::new(), |labels| labels.lookup(namespace, group, service))
@@ -179,7 +176,7 @@ impl Directory {
     fn insert(&mut self, service: &ServiceKey) {
         if !self.namespaces.contains_key(service.namespace()) {
             self.namespaces.insert(service.namespace().into(), BTreeMap::new());
-            self.label(|| ServiceKey::from_valid(service.namespace(), "", ""), true);
+            self.update_label(|| ServiceKey::from_valid(service.namespace(), "", ""), true);
         }
         let groups = self.namespaces.get_mut(service.namespace()).expect("just made");
         let is_new = !groups.contains_key(service.group());
@@ -190,10 +187,13 @@ impl Directory {
         let is_added = names.insert(service.clone());
         self.names += usize::from(is_added);
         if is_new {
-            self.label(|| ServiceKey::from_valid(service.namespace(), service.group(), ""), true);
+            self.update_label(
+                || ServiceKey::from_valid(service.namespace(), service.group(), ""),
+                true,
+            );
         }
         if is_added {
-            self.label(|| service.clone(), true);
+            self.update_label(|| service.clone(), true);
         }
     }
 
@@ -202,27 +202,30 @@ impl Directory {
         let Some(names) = groups.get_mut(service.group()) else { return };
         let is_removed = names.remove(service.service());
         self.names -= usize::from(is_removed);
-        let is_last = names.is_empty();
-        if is_last {
+        let is_group_empty = names.is_empty();
+        if is_group_empty {
             groups.remove(service.group());
         }
-        let is_very_last = groups.is_empty();
-        if is_very_last {
+        let is_namespace_empty = groups.is_empty();
+        if is_namespace_empty {
             self.namespaces.remove(service.namespace());
         }
         if is_removed {
-            self.label(|| service.clone(), false);
+            self.update_label(|| service.clone(), false);
         }
-        if is_last {
-            self.label(|| ServiceKey::from_valid(service.namespace(), service.group(), ""), false);
+        if is_group_empty {
+            self.update_label(
+                || ServiceKey::from_valid(service.namespace(), service.group(), ""),
+                false,
+            );
         }
-        if is_very_last {
-            self.label(|| ServiceKey::from_valid(service.namespace(), "", ""), false);
+        if is_namespace_empty {
+            self.update_label(|| ServiceKey::from_valid(service.namespace(), "", ""), false);
         }
     }
 
     /// Adds a name to the label index, or removes it.
-    fn label(&mut self, key: impl FnOnce() -> ServiceKey, is_present: bool) {
+    fn update_label(&mut self, key: impl FnOnce() -> ServiceKey, is_present: bool) {
         match &mut self.labels {
             Some(labels) if is_present => labels.insert(key()),
             Some(labels) => labels.remove(&key()),
@@ -318,14 +321,16 @@ impl Directory {
     /// `None`: too many patterns, or an invalid one (which the home core has already rejected).
     fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
-        let is_own = |watched: &PatternState| watched.pattern.namespace() == pattern.namespace();
-        let is_at_limit = self.patterns.iter().filter(|it| is_own(it)).count() >= self.patterns_max;
+        let is_in_namespace =
+            |watched: &PatternState| watched.pattern.namespace() == pattern.namespace();
+        let is_at_limit =
+            self.patterns.iter().filter(|it| is_in_namespace(it)).count() >= self.patterns_max;
         if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
         {
             // Nacos rejects until its cleaner has run; we evict a pattern without watchers
             // immediately.
             let is_idle =
-                |it: &PatternState| it.watchers.is_empty() && (!is_at_limit || is_own(it));
+                |it: &PatternState| it.watchers.is_empty() && (!is_at_limit || is_in_namespace(it));
             let idle = self.patterns.iter().position(is_idle)?;
             self.patterns.remove(idle);
         }
@@ -382,7 +387,6 @@ impl Directory {
         blocked
     }
 
-    /// Whether [`Self::drain`] has work.
     pub fn pending(&self) -> bool {
         !self.changes.is_empty()
     }
@@ -414,8 +418,8 @@ fn differences(
     full: bool,
 ) -> Vec<(ServiceKey, NameChange)> {
     let known: BTreeSet<&str> = known.iter().map(|key| &**key).collect();
-    let lacks = matched.iter().filter(|key| !known.contains(key.text()));
-    let mut list: Vec<_> = lacks.map(|key| (key.clone(), NameChange::Added)).collect();
+    let missing = matched.iter().filter(|key| !known.contains(key.text()));
+    let mut list: Vec<_> = missing.map(|key| (key.clone(), NameChange::Added)).collect();
     if !full {
         let deleted = known.iter().filter_map(|text| parse_key(text));
         let deleted = deleted.filter(|key| !matched.contains(key));

@@ -63,21 +63,21 @@ impl Distro {
 
     /// Forwards a call to the node that is responsible for its client. Returns false if that is
     /// this node, or too many calls are pending.
-    pub fn hand_over(
+    pub fn forward(
         &mut self,
         env: &Environment,
         from: Core,
         waiter: Waiter,
-        order: &CheckedCall,
+        call: &CheckedCall,
     ) -> bool {
-        let client = forwarding::client_of(order);
+        let client = forwarding::client_of(call);
         let Some(to) = client.and_then(|(ip, port)| env.members.as_ref()?.remote_owner(ip, port))
         else {
             return false;
         };
-        let slot = order.service().map_or(0, ServiceKey::slot) as u16;
-        let waiting = PendingCall { from, waiter, is_query: false };
-        self.send(waiting, to, slot, || forwarding::encode(order).into())
+        let slot = call.service().map_or(0, ServiceKey::slot) as u16;
+        let pending = PendingCall { from, waiter, is_query: false };
+        self.send(pending, to, slot, || forwarding::encode(call).into())
     }
 
     /// Sends a query to another node. Returns false if too many calls are pending.
@@ -87,7 +87,7 @@ impl Distro {
 
     fn send(
         &mut self,
-        waiting: PendingCall,
+        pending: PendingCall,
         to: u64,
         slot: u16,
         encode: impl FnOnce() -> Bytes,
@@ -96,7 +96,7 @@ impl Distro {
             return false;
         }
         self.last_call = self.last_call.wrapping_add(1);
-        self.pending_calls.insert(self.last_call, waiting);
+        self.pending_calls.insert(self.last_call, pending);
         self.calls.push(ForwardedCall { to, call: self.last_call, slot, bytes: encode() });
         true
     }
@@ -113,12 +113,12 @@ impl Distro {
         };
         let busy = || CallError::busy("This client's node is not responding, please try again.");
         let response = response.unwrap_or_else(|| CallResult::Rejected(busy()));
-        let core_reply = CoreReply::ApiReply { waiter, answer: response };
+        let core_reply = CoreReply::ApiReply { waiter, result: response };
         out.push(Effect::CoreReply { to: Home(from), core_reply });
     }
 
-    /// Notes a request for changes, which [`Self::answer`] answers. Returns an earlier one that
-    /// nobody waits for any more.
+    /// Stores a request for changes, which [`Self::drain_distro`] replies to. Returns the earlier,
+    /// abandoned one.
     pub fn set_poll(&mut self, from: Core, waiter: Waiter) -> Option<(Core, Waiter)> {
         self.poll.replace((from, waiter))
     }
@@ -141,7 +141,7 @@ impl Distro {
         self.poll.is_some() && (has_changes || !self.calls.is_empty() || self.links.has_reports())
     }
 
-    /// Answers the request that waits.
+    /// The reply to the pending request for changes, if there is something to send.
     fn poll_reply(&mut self, cx: &mut Context<'_>) -> Option<(Core, Waiter, Reply)> {
         if !self.has_poll_reply(cx.services.exchange()?) {
             return None;
@@ -162,7 +162,7 @@ impl Distro {
 
         if let Some((from, waiter, reply)) = self.poll_reply(cx) {
             let result = CallResult::Distro(Box::new(reply));
-            let core_reply = CoreReply::ApiReply { waiter, answer: result };
+            let core_reply = CoreReply::ApiReply { waiter, result };
             out.push(Effect::CoreReply { to: Home(from), core_reply });
         }
     }
@@ -174,8 +174,8 @@ pub(super) fn full_slots(core: Core, services: &ServiceTable, slots: &[u16], aft
     let requested: HashSet<u16> = slots.iter().copied().collect();
     // A slot is sent in full, so a large reply ends with a slot, not with a service.
     let (mut bytes, mut next) = (0, None);
-    let mut order: Vec<u16> = slots.to_vec();
-    order.sort_unstable();
+    let mut sorted: Vec<u16> = slots.to_vec();
+    sorted.sort_unstable();
     let mut by_slot: BTreeMap<u16, Vec<ServiceId>> = BTreeMap::new();
     for id in services.ids() {
         let Some(service) = services.peek(id) else { continue };
@@ -184,7 +184,7 @@ pub(super) fn full_slots(core: Core, services: &ServiceTable, slots: &[u16], aft
             by_slot.entry(slot).or_default().push(id);
         }
     }
-    for (at, slot) in order.iter().enumerate().skip(after as usize) {
+    for (at, slot) in sorted.iter().enumerate().skip(after as usize) {
         if bytes >= REPLY_BYTES {
             next = Some(at as u32);
             break;
@@ -213,11 +213,11 @@ pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
 }
 
 /// A page of what the clients of one other node publish.
-pub fn held_page(services: &ServiceTable, peer: Peer, from: u32) -> Reply {
+pub fn remote_page(services: &ServiceTable, peer: Peer, from: u32) -> Reply {
     page_from(services, from, |service, items, bytes| put_remote(peer, service, items, bytes))
 }
 
-/// What clients publish, in the services of some positions. `put` appends that of one service.
+/// One page of items, starting at the service slot `from`. `put` appends those of one service.
 fn page_from(
     services: &ServiceTable,
     from: u32,
@@ -238,7 +238,7 @@ fn page_from(
 /// Appends what this node's clients publish for a service.
 fn put_all(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
     let slot = service.key.slot() as u16;
-    for (_, client, _) in service.publishers.from(0) {
+    for (_, client, _) in service.publishers.iter_from(0) {
         let Some(origin) = Origin::from_client(client, core) else { continue };
         let Some((version, publication)) = service.publishers.versioned(client) else {
             continue;
@@ -266,8 +266,8 @@ pub(super) fn apply_items(
             ReplicatedChange::ServedRevision { revision } => {
                 cx.services.adopt_revision(cx.now, cx.env, revision)
             }
-            // What is registered here from now on is later than all that was registered there,
-            // even if that has not arrived yet.
+            // Registrations made here from now on are ordered after all of the peer's, even those
+            // that have not arrived yet.
             ReplicatedChange::Clock { unix_ms } => {
                 if let Some(distro) = cx.services.exchange_mut() {
                     distro.observe_clock(cx.now, unix_ms);
@@ -323,9 +323,9 @@ fn drop_missing(
     let mut missing = Vec::new();
     for id in cx.services.ids() {
         let Some(service) = cx.services.peek(id) else { continue };
-        let Some(kept) = full.get(&(service.key.slot() as u16)) else { continue };
-        for (_, client, _) in service.publishers.from(0) {
-            if client.is_from(peer) && !kept.contains(&(service.key.clone(), client)) {
+        let Some(present) = full.get(&(service.key.slot() as u16)) else { continue };
+        for (_, client, _) in service.publishers.iter_from(0) {
+            if client.is_from(peer) && !present.contains(&(service.key.clone(), client)) {
                 missing.push((id, client));
             }
         }
@@ -343,7 +343,7 @@ fn put_remote(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usiz
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
         items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));
     }
-    for (_, client, _) in service.publishers.from(0) {
+    for (_, client, _) in service.publishers.iter_from(0) {
         let ClientKey::Remote { peer: source, core, slot, generation } = client else { continue };
         let publication = service.publishers.versioned(client).filter(|_| source == peer);
         let Some((version, publication)) = publication else { continue };

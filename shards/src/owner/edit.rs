@@ -25,8 +25,8 @@ pub(super) fn api_edit(
     edit: &Edit,
     mode: EditMode,
 ) -> Outcome {
-    let known = services.find(key).filter(|_| services.exists(key));
-    let service = known.and_then(|id| services.peek(id)).ok_or_else(|| {
+    let id_if_exists = services.find(key).filter(|_| services.exists(key));
+    let service = id_if_exists.and_then(|id| services.peek(id)).ok_or_else(|| {
         let text = format!(
             "service not found, namespace: {}, service: {}",
             key.namespace(),
@@ -34,10 +34,10 @@ pub(super) fn api_edit(
         );
         CallError::new(ErrorKind::Invalid, Code::InstanceError, text)
     })?;
-    let exists = |place: &InstanceAddr| {
+    let exists = |addr: &InstanceAddr| {
         service
             .hosts()
-            .any(|host| host.is_at(&place.ip, place.port) && *host.cluster() == *place.cluster)
+            .any(|host| host.is_at(&addr.ip, addr.port) && *host.cluster() == *addr.cluster)
     };
     if mode == EditMode::Patch && !exists(address) {
         return Err(CallError::new(
@@ -62,18 +62,17 @@ pub(super) fn api_edit_many(
     Ok(edit_command(key, addresses, edit, mode))
 }
 
-/// The instances at the `wanted` addresses, or all if it is empty; filtered by `ephemeral` if
-/// given.
+/// The instances at `addresses`, or all if it is empty; filtered by `ephemeral` if given.
 pub(super) fn api_addresses(
     services: &ServiceTable,
     key: &ServiceKey,
-    wanted: &[InstanceAddr],
+    addresses: &[InstanceAddr],
     ephemeral: Option<bool>,
 ) -> CallResult {
     let Some(service) = services.service(key) else {
         return CallResult::InstanceRefs(Vec::new());
     };
-    let place = |ip: &str, port, cluster: &str| InstanceAddr {
+    let addr = |ip: &str, port, cluster: &str| InstanceAddr {
         ip: ip.into(),
         port,
         cluster: cluster.into(),
@@ -81,8 +80,8 @@ pub(super) fn api_addresses(
     let matches_kind =
         |host: &Host| ephemeral.is_none_or(|ephemeral| ephemeral == host.ephemeral());
     let all = service.hosts().filter(|host| matches_kind(host));
-    let all = all.map(|host| (place(host.ip(), host.port(), host.cluster()), host.ephemeral()));
-    let selected = all.filter(|(place, _)| wanted.is_empty() || wanted.contains(place));
+    let all = all.map(|host| (addr(host.ip(), host.port(), host.cluster()), host.ephemeral()));
+    let selected = all.filter(|(addr, _)| addresses.is_empty() || addresses.contains(addr));
     CallResult::InstanceRefs(selected.collect())
 }
 
@@ -131,10 +130,10 @@ fn edit_command(
         enabled: edit.enabled,
         metadata: metadata.as_deref(),
     };
-    let addresses = InstanceRef::list(addresses.iter().map(|place| InstanceRef {
-        ip: &place.ip,
-        port: place.port,
-        cluster: &place.cluster,
+    let addresses = InstanceRef::list(addresses.iter().map(|addr| InstanceRef {
+        ip: &addr.ip,
+        port: addr.port,
+        cluster: &addr.cluster,
         seen: 0,
     }));
     let addresses = InstanceRefs::new(&addresses);

@@ -19,7 +19,7 @@ pub struct Environment {
     pub rules: NamingSettings,
     pub hasher: RandomState,
     pub tables: Arc<Tables>,
-    /// `None` on a node that runs alone.
+    /// `None` on a standalone node.
     pub members: Option<Members>,
     pub reachability: Reachability,
     /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
@@ -52,7 +52,7 @@ impl Environment {
         now.tick_ms.saturating_sub(self.stalled_ms)
     }
 
-    pub fn times(&self, times_ms: HeartbeatTimes) -> Timeouts {
+    pub fn timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {
         let expired_ms = self.rules.client_expired_ms;
         let times = Timeouts::new(times_ms, expired_ms);
         if self.rules.expire_instance { times } else { times.without_expiry(expired_ms) }

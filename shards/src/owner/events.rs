@@ -21,10 +21,10 @@ use std::collections::HashMap;
 
 fn published(service: &Service, publisher: ClientKey) -> Vec<Host> {
     let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::visible);
-    hosts.map(|host| service.edited(host).into_owned()).collect()
+    hosts.map(|host| service.with_override(host).into_owned()).collect()
 }
 
-fn all(service: &Service) -> Vec<Host> {
+fn all_hosts(service: &Service) -> Vec<Host> {
     service.hosts().map(|host| host.into_owned()).collect()
 }
 
@@ -34,26 +34,26 @@ fn address(host: &Host) -> (&str, i32, &str) {
 }
 
 fn differences(old: &[Host], new: &[Host], hasher: &RandomState) -> Vec<(Kind, Host)> {
-    let mut known = HashMap::with_capacity_and_hasher(old.len(), hasher.clone());
-    known.extend(old.iter().map(|host| (address(host), host)));
+    let mut remaining = HashMap::with_capacity_and_hasher(old.len(), hasher.clone());
+    remaining.extend(old.iter().map(|host| (address(host), host)));
     let mut all = Vec::new();
     for host in new {
-        let kind = match known.remove(&address(host)) {
+        let kind = match remaining.remove(&address(host)) {
             None => Kind::Registered,
             Some(before) if before == host => continue,
             Some(before) => change_kind(before, host),
         };
         all.push((kind, host.clone()));
     }
-    let gone = old.iter().filter(|host| known.contains_key(&address(host)));
-    all.extend(gone.map(|host| (Kind::Removed, host.clone())));
+    let removed = old.iter().filter(|host| remaining.contains_key(&address(host)));
+    all.extend(removed.map(|host| (Kind::Removed, host.clone())));
     all
 }
 
-fn change_kind(before: &Host, now: &Host) -> Kind {
-    let mut healed = before.clone();
-    healed.set_healthy(now.healthy());
-    if healed == *now { Kind::HealthChanged } else { Kind::Updated }
+fn change_kind(before: &Host, after: &Host) -> Kind {
+    let mut adjusted = before.clone();
+    adjusted.set_healthy(after.healthy());
+    if adjusted == *after { Kind::HealthChanged } else { Kind::Updated }
 }
 
 /// The journal of one core, and the counters that outlive it.
@@ -63,14 +63,14 @@ pub struct EventRecorder {
     hasher: RandomState,
     /// `None` while there is no reader.
     journal: Option<Box<Journal>>,
-    pub readers_refused: u64,
+    pub readers_rejected: u64,
     /// Reads of positions that the journal no longer held.
     pub readers_behind: u64,
 }
 
 impl EventRecorder {
     pub fn new(core: Core, hasher: RandomState) -> Self {
-        Self { core, hasher, journal: None, readers_refused: 0, readers_behind: 0 }
+        Self { core, hasher, journal: None, readers_rejected: 0, readers_behind: 0 }
     }
 
     /// What a client publishes before a change. `None` while there is no reader.
@@ -80,10 +80,9 @@ impl EventRecorder {
 
     /// All instances of a service before a change of its replicated state.
     pub fn snapshot_all(&self, service: &Service) -> Option<Vec<Host>> {
-        self.journal.as_ref().map(|_| all(service))
+        self.journal.as_ref().map(|_| all_hosts(service))
     }
 
-    /// Whether [`Self::drain`] has work.
     pub fn is_due(&self) -> bool {
         self.journal.as_ref().is_some_and(|journal| journal.is_due())
     }
@@ -126,7 +125,7 @@ impl EventRecorder {
             let entry = service.entry();
             entry.is_none_or(|entry| entry.host_checker(host).0 != Checker::None)
         };
-        for (kind, host) in differences(earlier, &all(service), &self.hasher) {
+        for (kind, host) in differences(earlier, &all_hosts(service), &self.hasher) {
             let cause = match kind {
                 Kind::HealthChanged if is_checked(&host) => Cause::HealthCheck,
                 _ => Cause::Request,
@@ -208,9 +207,9 @@ impl EventRecorder {
                 Some(page_reply(waiter, page))
             }
             Err(_) => {
-                self.readers_refused += 1;
+                self.readers_rejected += 1;
                 let busy = CallError::busy("Too many event streams, please try again later.");
-                Some(CoreReply::ApiReply { waiter, answer: CallResult::Rejected(busy) })
+                Some(CoreReply::ApiReply { waiter, result: CallResult::Rejected(busy) })
             }
         }
     }
@@ -228,8 +227,8 @@ impl EventRecorder {
 }
 
 fn page_reply(waiter: Waiter, page: EventPage) -> CoreReply {
-    let answer = CallResult::InspectionReply(Box::new(InspectionReply::Events(page)));
-    CoreReply::ApiReply { waiter, answer }
+    let result = CallResult::InspectionReply(Box::new(InspectionReply::Events(page)));
+    CoreReply::ApiReply { waiter, result }
 }
 
 /// The same instance, published by another client. Very large services are not searched.
@@ -241,9 +240,9 @@ fn find_duplicate<'a>(
     if service.publishers.len() > REPLACED_SEARCHED_MAX {
         return None;
     }
-    let others = service.publishers.from(0).filter(|(_, client, _)| *client != publisher);
+    let others = service.publishers.iter_from(0).filter(|(_, client, _)| *client != publisher);
     let mut hosts = others.flat_map(|(.., publication)| publication.visible());
-    hosts.find(|other| address(other) == address(host)).map(|other| service.edited(other))
+    hosts.find(|other| address(other) == address(host)).map(|other| service.with_override(other))
 }
 
 #[cfg(test)]

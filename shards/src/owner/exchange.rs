@@ -23,9 +23,9 @@ pub struct Exchange {
     encoded: VecDeque<Item>,
     /// The last version given to a publication.
     version: u32,
-    own: SlotDigests,
+    local: SlotDigests,
     /// The digests of what other nodes have sent.
-    others: HashMap<Peer, SlotDigests>,
+    peers: HashMap<Peer, SlotDigests>,
 
     /// When digests are compared next, by the tick clock, ms.
     compare_at_ms: u64,
@@ -43,8 +43,8 @@ impl Exchange {
             waiting: VecDeque::new(),
             encoded: VecDeque::new(),
             version: 0,
-            own: SlotDigests::new(map, core),
-            others: HashMap::new(),
+            local: SlotDigests::new(map, core),
+            peers: HashMap::new(),
 
             compare_at_ms: 0,
             is_due: true,
@@ -60,7 +60,7 @@ impl Exchange {
     }
 
     /// Records a new version of a publication, or its removal. Version 0 means absent.
-    pub fn changed(&mut self, service: &ServiceKey, client: ClientKey, before: u32, now: u32) {
+    pub fn changed(&mut self, service: &ServiceKey, client: ClientKey, before: u32, after: u32) {
         if !matches!(client, ClientKey::Remote { .. }) {
             if self.waiting.len() < DISTRO_CHANGES_MAX {
                 self.waiting.push_back((service.clone(), client));
@@ -69,7 +69,7 @@ impl Exchange {
                 self.is_due = true;
             }
         }
-        self.update_digests(service, client, before, now);
+        self.update_digests(service, client, before, after);
     }
 
     /// Like [`Self::changed`], but only updates the digests. Peers that miss the change detect it
@@ -79,29 +79,31 @@ impl Exchange {
         service: &ServiceKey,
         client: ClientKey,
         before: u32,
-        now: u32,
+        after: u32,
     ) {
         let (digests, origin) = match client {
             ClientKey::Remote { peer, core, slot, generation } => {
                 let fresh = || SlotDigests::new(self.map, self.core);
-                let digests = self.others.entry(peer).or_insert_with(fresh);
+                let digests = self.peers.entry(peer).or_insert_with(fresh);
                 (digests, Origin { core, slot, generation })
             }
-            own => {
-                (&mut self.own, Origin::from_client(own, self.core).expect("a client of this node"))
-            }
+            local => (
+                &mut self.local,
+                Origin::from_client(local, self.core).expect("a client of this node"),
+            ),
         };
         if before != 0 {
             digests.remove(service, origin, before);
         }
-        if now != 0 {
-            digests.add(service, origin, now);
+        if after != 0 {
+            digests.add(service, origin, after);
         }
     }
 
     /// Sends the peers a tombstone for all registrations of an address up to `end`.
     pub fn send_tombstone(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
-        // If it is dropped, peers list the instance for as long as one that may have moved.
+        // If it is dropped, peers keep listing the instance for as long as they would for a client
+        // that may have moved.
         self.send_first(service, item::ended(service, ip, port, end));
     }
 
@@ -115,12 +117,12 @@ impl Exchange {
     /// The slots whose digests differ from the peer's.
     pub fn differ(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
-        self.others.entry(peer).or_insert_with(fresh).diff(digests)
+        self.peers.entry(peer).or_insert_with(fresh).diff(digests)
     }
 
     /// Drops the digests of a peer whose publications were all purged.
     pub fn remove_peer(&mut self, peer: Peer) {
-        self.others.remove(&peer);
+        self.peers.remove(&peer);
     }
 
     /// The time of the most advanced clock that this node has seen.
@@ -134,7 +136,7 @@ impl Exchange {
     }
 
     /// Includes the digests in the next reply.
-    pub fn compare(&mut self) {
+    pub fn request_comparison(&mut self) {
         self.is_due = true;
     }
 
@@ -170,8 +172,8 @@ impl Exchange {
         {
             let origin = Origin::from_client(client, self.core).expect("a client of this node");
             let service = services.find(&key).and_then(|id| services.peek(id));
-            let known = service.and_then(|service| service.publishers.versioned(client));
-            let item = match known {
+            let current = service.and_then(|service| service.publishers.versioned(client));
+            let item = match current {
                 Some((version, publication)) => item::put(&key, origin, version, publication),
                 None => item::removed(&key, origin),
             };
@@ -182,9 +184,10 @@ impl Exchange {
         let digests = (self.is_due && is_drained).then(|| {
             self.is_due = false;
             self.compare_at_ms = now.tick_ms + DISTRO_COMPARE_MS;
-            self.own.all()
+            self.local.all()
         });
-        if let Some(slot) = items.first().map(|item| item.0).or(digests.as_ref().map(|of| of.first))
+        if let Some(slot) =
+            items.first().map(|item| item.0).or(digests.as_ref().map(|range| range.first))
         {
             let clock = item::clock(self.clock_ms(now));
             items.splice(

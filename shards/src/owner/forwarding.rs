@@ -29,9 +29,9 @@ const HEARTBEAT: u8 = 3;
 pub fn encode(call: &CheckedCall) -> Vec<u8> {
     let mut writer = Writer::with_capacity(160);
     match call {
-        CheckedCall::Register { service, host, timeouts: beats } => {
+        CheckedCall::Register { service, host, timeouts } => {
             put_header(&mut writer, REGISTER, service);
-            put_host(&mut writer, host, *beats);
+            put_host(&mut writer, host, *timeouts);
         }
         CheckedCall::Deregister { service, address } => {
             put_header(&mut writer, DEREGISTER, service);
@@ -41,8 +41,8 @@ pub fn encode(call: &CheckedCall) -> Vec<u8> {
             put_header(&mut writer, HEARTBEAT, service);
             put_address(&mut writer, address);
             writer.u8(u8::from(register.is_some()));
-            if let Some((host, beats)) = register {
-                put_host(&mut writer, host, *beats);
+            if let Some((host, timeouts)) = register {
+                put_host(&mut writer, host, *timeouts);
             }
         }
         other => unreachable!("{other:?} is carried out where it arrives"),
@@ -50,10 +50,6 @@ pub fn encode(call: &CheckedCall) -> Vec<u8> {
     writer.finish()
 }
 
-/// Decodes a call.
-///
-/// # Errors
-/// The bytes are malformed.
 pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
@@ -61,8 +57,8 @@ pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
     let service = ServiceKey::new(namespace, group, name).map_err(|_| NameError::MESSAGE)?;
     let call = match kind {
         REGISTER => {
-            let (host, beats) = take_host(&mut reader)?;
-            CheckedCall::Register { service, host, timeouts: beats }
+            let (host, timeouts) = take_host(&mut reader)?;
+            CheckedCall::Register { service, host, timeouts }
         }
         DEREGISTER => CheckedCall::Deregister { service, address: take_address(&mut reader)? },
         HEARTBEAT => {
@@ -96,9 +92,9 @@ fn take_address(reader: &mut Reader<'_>) -> Result<InstanceAddr, DecodeError> {
     Ok(InstanceAddr { ip, port, cluster: reader.text()?.into() })
 }
 
-fn put_host(writer: &mut Writer, host: &Host, beats: HeartbeatTimes) {
+fn put_host(writer: &mut Writer, host: &Host, timeouts: HeartbeatTimes) {
     host.encode(writer);
-    for time_ms in [beats.interval_ms, beats.timeout_ms, beats.delete_ms] {
+    for time_ms in [timeouts.interval_ms, timeouts.timeout_ms, timeouts.delete_ms] {
         writer.u64(time_ms as u64);
     }
 }
@@ -106,12 +102,11 @@ fn put_host(writer: &mut Writer, host: &Host, beats: HeartbeatTimes) {
 fn take_host(reader: &mut Reader<'_>) -> Result<(Host, HeartbeatTimes), DecodeError> {
     let host = Host::decode(reader)?.into_ephemeral();
     let mut time_ms = || reader.u64().map(|time_ms| time_ms as i64);
-    let beats =
+    let timeouts =
         HeartbeatTimes { interval_ms: time_ms()?, timeout_ms: time_ms()?, delete_ms: time_ms()? };
-    Ok((host, beats))
+    Ok((host, timeouts))
 }
 
-/// Encodes the result of a call.
 pub fn encode_result(result: &CallResult) -> Vec<u8> {
     let mut writer = Writer::with_capacity(16);
     match result {
@@ -121,22 +116,18 @@ pub fn encode_result(result: &CallResult) -> Vec<u8> {
             writer.u64(u64::from(*interval_ms));
         }
         CallResult::UnknownInstance => writer.u8(3),
-        CallResult::Rejected(refused) => {
+        CallResult::Rejected(rejection) => {
             writer.u8(4);
-            writer.u64(u64::from(refused.reason.number()));
-            writer.u64(refused.code.number() as u64);
-            writer.u8(u8::from(refused.plain));
-            writer.text(&refused.text);
+            writer.u64(u64::from(rejection.reason.number()));
+            writer.u64(rejection.code.number() as u64);
+            writer.u8(u8::from(rejection.plain));
+            writer.text(&rejection.text);
         }
         other => unreachable!("{other:?} answers no call that is handed over"),
     }
     writer.finish()
 }
 
-/// Decodes the result of a call.
-///
-/// # Errors
-/// The bytes are malformed.
 pub fn decode_result(bytes: &[u8]) -> Result<CallResult, DecodeError> {
     let mut reader = Reader::new(bytes);
     let result = match reader.u8()? {
@@ -197,30 +188,30 @@ mod tests {
                 assert!(decode(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
             }
         }
-        let refused = CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, "why");
-        for answer in [
+        let rejection = CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, "why");
+        for result in [
             CallResult::Done,
             CallResult::Heartbeat { interval_ms: 5_000 },
             CallResult::UnknownInstance,
-            CallResult::Rejected(refused),
+            CallResult::Rejected(rejection),
         ] {
-            assert_eq!(decode_result(&encode_result(&answer)), Ok(answer));
+            assert_eq!(decode_result(&encode_result(&result)), Ok(result));
         }
     }
 
     #[test]
     fn nodes_agree_on_owner_and_few_clients_move() {
         let nodes = [11, 22, 33];
-        let of = |own: u64, nodes: &[u64], port: i32| {
-            let members = Members { local: own, nodes: nodes.to_vec() };
-            members.remote_owner("10.0.0.1", port).unwrap_or(own)
+        let owner_of = |local: u64, nodes: &[u64], port: i32| {
+            let members = Members { local, nodes: nodes.to_vec() };
+            members.remote_owner("10.0.0.1", port).unwrap_or(local)
         };
         let mut shares = [0; 3];
         for port in 0..3_000 {
-            let all = of(11, &nodes, port);
-            assert!(nodes.iter().all(|own| of(*own, &nodes, port) == all));
+            let all = owner_of(11, &nodes, port);
+            assert!(nodes.iter().all(|local| owner_of(*local, &nodes, port) == all));
             shares[nodes.iter().position(|node| *node == all).unwrap()] += 1;
-            let without = of(11, &nodes[..2], port);
+            let without = owner_of(11, &nodes[..2], port);
             assert!(all == 33 || all == without, "only clients of the lost node move");
         }
         assert!(shares.iter().all(|share| (800..1_200).contains(share)), "{shares:?}");

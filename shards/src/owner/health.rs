@@ -55,7 +55,7 @@ impl HealthChecks {
         now: Now,
         env: &Environment,
         wheel: &mut Wheel,
-        act: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
+        action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
     ) -> T {
         let now_ms = env.run_time_ms(now);
         let switches = env.tables.switches().load();
@@ -68,7 +68,7 @@ impl HealthChecks {
             members: env.members.as_ref(),
             is_paused: !env.tables.modules().is_active(Module::Naming),
         };
-        act(&mut self.checks, &mut context)
+        action(&mut self.checks, &mut context)
     }
 
     pub fn handle_timer(
@@ -79,7 +79,7 @@ impl HealthChecks {
         at: u32,
         tick: Tick,
     ) {
-        self.with_checks(now, env, wheel, |checks, means| checks.on_timer(at, tick, means));
+        self.with_checks(now, env, wheel, |checks, context| checks.on_timer(at, tick, context));
     }
 
     /// Applies changes of checked instances, starts probes that are due, and proposes health
@@ -123,9 +123,9 @@ impl HealthChecks {
                 self.checks.remove(service, &checked.ip, checked.port);
             }
             CheckChange::Put(checked) => {
-                let subject = checked_instance(service, checked);
+                let instance = checked_instance(service, checked);
                 // Beyond the limit an instance is not checked, and keeps its health.
-                self.with_checks(now, env, wheel, |checks, context| checks.put(&subject, context));
+                self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
             }
         }
     }
@@ -149,23 +149,23 @@ impl HealthChecks {
     }
 
     /// A probe ended. Returns its result if the instance is ephemeral.
-    pub fn probed(
+    pub fn on_probe_done(
         &mut self,
         now: Now,
         env: &Environment,
         wheel: &mut Wheel,
-        ticket: ProbeId,
+        id: ProbeId,
         outcome: ProbeOutcome,
     ) -> Option<ClientCheckResult> {
-        self.with_checks(now, env, wheel, |checks, means| checks.done(ticket, outcome, means))
+        self.with_checks(now, env, wheel, |checks, context| checks.done(id, outcome, context))
     }
 }
 
 fn checked_instance<'a>(service: &'a ServiceKey, checked: &'a CheckTarget) -> CheckedInstance<'a> {
     let probe = match &checked.checker {
         Checker::Tcp => {
-            let asked = checked.grpc_service.clone().map(Probe::Grpc);
-            Some(asked.unwrap_or(Probe::Connect))
+            let grpc = checked.grpc_service.clone().map(Probe::Grpc);
+            Some(grpc.unwrap_or(Probe::Connect))
         }
         // Invalid probes were rejected when the checker was set.
         Checker::Http { path, headers, .. } => Probe::get(path, headers).ok(),

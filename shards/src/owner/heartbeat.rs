@@ -70,7 +70,6 @@ pub struct MissedHeartbeats {
     pub action: TimeoutAction,
 }
 
-/// One instance.
 #[derive(Debug)]
 struct Record {
     service: ServiceId,
@@ -79,7 +78,7 @@ struct Record {
     /// Time of the last heartbeat, ms.
     last_ms: u64,
     times: Timeouts,
-    /// The registration by which other nodes know it, and its latest one.
+    /// The registration that identifies it to other nodes, and its latest one.
     name: Registration,
     registered: Registration,
     tick: Tick,
@@ -130,7 +129,7 @@ impl HeartbeatTable {
         self.records.is_empty()
     }
 
-    /// The number of the instance at this address, if it is in the table.
+    /// The index of the instance at this address, if it is in the table.
     pub fn find(&self, service: ServiceId, ip: &str, port: i32) -> Option<u32> {
         let key = (service, ip, port);
         self.index.find(&key, |at| self.records[at].key() == key)
@@ -167,12 +166,11 @@ impl HeartbeatTable {
         Some(at)
     }
 
-    /// The highest number in use, plus one.
+    /// The highest index in use, plus one.
     pub fn end(&self) -> u32 {
         self.records.end()
     }
 
-    /// The instance with this number.
     pub fn at(&self, at: u32) -> Option<HeartbeatRow<'_>> {
         let record = self.records.get(at)?;
         let Record { service, ref ip, port, last_ms, times, healthy, .. } = *record;
@@ -185,12 +183,11 @@ impl HeartbeatTable {
         self.records[at].name.client()
     }
 
-    /// Its last registration.
     pub fn registered(&self, at: u32) -> Registration {
         self.records[at].registered
     }
 
-    /// Names it by its last registration. Returns its new key.
+    /// Rekeys the instance by its latest registration. Returns the new key.
     pub fn rename(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];
         record.name = record.registered;
@@ -289,9 +286,9 @@ impl HeartbeatTable {
 
     /// The service and key of an instance that other nodes have removed if it has not sent them a
     /// heartbeat during `idle_ms`.
-    pub fn expired_elsewhere(&self, at: u32, silence_ms: u64) -> Option<(ServiceId, ClientKey)> {
+    pub fn expired_elsewhere(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
-        let is_late = silence_ms >= u64::from(record.times.timeout);
+        let is_late = idle_ms >= u64::from(record.times.timeout);
         is_late.then(|| (record.service, record.name.client()))
     }
 

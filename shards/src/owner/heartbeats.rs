@@ -64,7 +64,7 @@ impl Heartbeats {
         registration: Registration,
         via: Route,
     ) -> Outcome {
-        let (run_time_ms, times) = (cx.run_time_ms(), cx.env.times(timeouts));
+        let (run_time_ms, times) = (cx.run_time_ms(), cx.env.timeouts(timeouts));
         let publication = Box::new(Publication::One(host));
         let host = &publication.hosts()[0];
         let existing = cx.services.find(key);
@@ -84,7 +84,7 @@ impl Heartbeats {
             Some(at) => {
                 self.table.renew(at, registration, healthy, times, run_time_ms, wheel);
                 let before = service.publishers.get(self.table.publisher(at));
-                // A repetition costs the other nodes nothing.
+                // An unchanged registration is not replicated again.
                 if before.map(Publication::hosts) != Some(publication.hosts()) {
                     self.rename(cx, id, at);
                 }
@@ -151,7 +151,7 @@ impl Heartbeats {
         let Some((host, timeouts, registration)) = taken_over.or(repeated) else {
             return Ok(CallResult::UnknownInstance);
         };
-        let interval_ms = cx.env.heartbeat_interval(cx.env.times(timeouts).interval);
+        let interval_ms = cx.env.heartbeat_interval(cx.env.timeouts(timeouts).interval);
         self.register(cx, retention, key, (host, timeouts), registration, via)?;
         Ok(CallResult::Heartbeat { interval_ms })
     }
@@ -197,25 +197,26 @@ impl Heartbeats {
         }
     }
 
-    /// `judges`: whether health checks are enabled. True if something changed.
+    /// `checks_enabled`: whether health checks are enabled. Returns true if something changed.
     pub fn handle_timer(
         &mut self,
         cx: &mut Context<'_>,
         retention: &mut Retention,
         at: u32,
         tick: Tick,
-        judges: bool,
+        checks_enabled: bool,
     ) -> bool {
-        let lived_ms = cx.run_time_ms();
-        if !judges || self.retains_silent(cx, at, lived_ms) {
+        let run_time_ms = cx.run_time_ms();
+        if !checks_enabled || self.is_expiry_suspended(cx, at, run_time_ms) {
             let is_isolated = cx.env.reachability.conditions.visibility == Visibility::Isolated;
-            let overdue = self.table.overdue(at, tick, lived_ms).filter(|_| judges && is_isolated);
+            let overdue =
+                self.table.overdue(at, tick, run_time_ms).filter(|_| checks_enabled && is_isolated);
             let changed = overdue.is_some_and(|overdue| self.disown(cx, retention, at, overdue));
-            self.table.postpone(at, tick, lived_ms, cx.wheel);
+            self.table.postpone(at, tick, run_time_ms, cx.wheel);
             return changed;
         }
-        let Some(silent) = self.table.due(at, tick, lived_ms, cx.wheel) else { return false };
-        self.on_missed(cx, silent);
+        let Some(missed) = self.table.due(at, tick, run_time_ms, cx.wheel) else { return false };
+        self.on_missed(cx, missed);
         true
     }
 
@@ -234,7 +235,7 @@ impl Heartbeats {
     }
 
     /// Whether the missing heartbeats of a local HTTP client must have no consequence yet.
-    fn retains_silent(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
+    fn is_expiry_suspended(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
         let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
         let retained = self.table.retained(at, unreachable, run_time_ms);
         // Otherwise the complete nodes would keep listing its dead clients.
@@ -256,14 +257,13 @@ impl Heartbeats {
         }
     }
 
-    /// Updates the heartbeat timeouts of one instance.
     fn update_timeouts(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let Some(service) = cx.services.get(id) else { return };
-        let beats =
+        let heartbeat_times =
             service.hosts().find(|host| host.is_at(ip, port)).map(|host| host.heartbeat_times());
-        if let Some(beats) = beats {
-            let times = cx.env.times(beats);
+        if let Some(heartbeat_times) = heartbeat_times {
+            let times = cx.env.timeouts(heartbeat_times);
             self.table.update_timeouts(at, times, cx.wheel);
         }
     }
@@ -284,7 +284,7 @@ impl Heartbeats {
             return;
         }
         let changed = |one: &[Arc<Override>], other: &[Arc<Override>]| -> Vec<Arc<Override>> {
-            let is_there = |over: &&Arc<Override>| {
+            let is_unchanged = |over: &&Arc<Override>| {
                 let found = crate::naming::replicated::find_override(
                     other,
                     &over.ip,
@@ -293,7 +293,7 @@ impl Heartbeats {
                 );
                 found.is_ok_and(|at| Arc::ptr_eq(&other[at], over))
             };
-            one.iter().filter(|over| !is_there(over)).cloned().collect()
+            one.iter().filter(|over| !is_unchanged(over)).cloned().collect()
         };
         for over in changed(&old, &new).into_iter().chain(changed(&new, &old)) {
             self.update_timeouts(cx, id, &over.ip, over.port);

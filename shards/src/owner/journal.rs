@@ -7,7 +7,7 @@
 use crate::key::Core;
 use crate::limits::{
     INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, JOURNAL_BYTES_MAX, JOURNAL_EVENTS_MAX,
-    JOURNAL_HOLD_MS, JOURNAL_KEPT_MS, JOURNAL_PAGE_BYTES_MAX, JOURNAL_READERS_MAX,
+    JOURNAL_HOLD_MS, JOURNAL_PAGE_BYTES_MAX, JOURNAL_READERS_MAX, JOURNAL_RETENTION_MS,
 };
 use crate::message::event::{Event, EventPage, EventRead, Position};
 use crate::message::waiter::Waiter;
@@ -72,9 +72,6 @@ impl Journal {
     }
 
     /// Returns a page, or holds the request until there is an event (`None`).
-    ///
-    /// # Errors
-    /// Too many readers wait.
     pub fn read(
         &mut self,
         now_ms: u64,
@@ -95,13 +92,12 @@ impl Journal {
         Ok(None)
     }
 
-    /// The events after the reader's position.
     fn page(&self, read: &EventRead) -> EventPage {
         let end = self.end();
-        let nothing = |is_lost| EventPage { events: Vec::new(), next: end, is_lost };
-        let Some(after) = read.after else { return nothing(false) };
+        let empty = |is_lost| EventPage { events: Vec::new(), next: end, is_lost };
+        let Some(after) = read.after else { return empty(false) };
         if after.journal != self.id || !(self.first..=end.number).contains(&after.number) {
-            return nothing(true);
+            return empty(true);
         }
         let (mut events, mut next, mut bytes) = (Vec::new(), after, 0);
         let unread = self.events.range((after.number - self.first) as usize..);
@@ -125,12 +121,10 @@ impl Journal {
         }
     }
 
-    /// Number of events.
     pub fn event_count(&self) -> usize {
         self.events.len()
     }
 
-    /// Whether [`Journal::take_replies`] has work.
     pub fn is_due(&self) -> bool {
         self.is_due
     }
@@ -138,7 +132,7 @@ impl Journal {
     /// The replies to held reads that have events or have timed out.
     pub fn take_replies(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
         self.is_due = false;
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         for mut held in std::mem::take(&mut self.held) {
             let page = self.page(&held.read);
             if page.events.is_empty() && !page.is_lost && now_ms < held.until_ms {
@@ -147,16 +141,16 @@ impl Journal {
                 held.read.after = Some(page.next);
                 self.held.push(held);
             } else {
-                answers.push((held.from, held.waiter, page));
+                replies.push((held.from, held.waiter, page));
             }
         }
-        answers
+        replies
     }
 
     /// Called once a second. False if the journal has had no reader for long enough to be dropped.
     pub fn tick(&mut self, now_ms: u64) -> bool {
         self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
-        !self.held.is_empty() || now_ms < self.read_ms + JOURNAL_KEPT_MS
+        !self.held.is_empty() || now_ms < self.read_ms + JOURNAL_RETENTION_MS
     }
 }
 

@@ -61,7 +61,6 @@ impl ListReaders {
         }
     }
 
-    /// Whether [`Self::drain`] has something to do.
     pub fn is_due(&self) -> bool {
         self.is_due
     }
@@ -74,7 +73,7 @@ impl ListReaders {
         due.map(move |held| (held.from, held.waiter, latest))
     }
 
-    /// Once a second.
+    /// Called once a second.
     pub fn tick(&mut self, now_ms: u64) {
         self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
     }
@@ -107,8 +106,8 @@ impl ListReaders {
 }
 
 fn change_reply(waiter: Waiter, latest: u64) -> CoreReply {
-    let answer = CallResult::InspectionReply(Box::new(InspectionReply::ListChange(latest)));
-    CoreReply::ApiReply { waiter, answer }
+    let result = CallResult::InspectionReply(Box::new(InspectionReply::ListChange(latest)));
+    CoreReply::ApiReply { waiter, result }
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// The owner, the model, and what other cores were sent.
-struct World {
+struct Harness {
     state: OwnerState,
     now: Now,
     keys: Vec<ServiceKey>,
@@ -75,7 +75,7 @@ fn view_ports(view: &View) -> Vec<i64> {
     ports(&serde_json::from_slice(&view.body(&Filter::all())).unwrap())
 }
 
-impl World {
+impl Harness {
     fn new() -> Self {
         let owned = |key: &ServiceKey| MAP.owner(key).0 == Core(0);
         let names = (0..).map(|name| ServiceKey::from_valid("public", "G", &format!("s{name}")));
@@ -91,7 +91,7 @@ impl World {
     }
 
     fn number(&self, key: &ServiceKey) -> usize {
-        self.keys.iter().position(|known| known == key).unwrap()
+        self.keys.iter().position(|other| other == key).unwrap()
     }
 
     fn publication(&self, service: usize, ports: &[i64]) -> Box<Publication> {
@@ -107,13 +107,13 @@ impl World {
 
     /// Of equal instances, only the first is listed.
     fn expected(&self, service: usize) -> Vec<i64> {
-        let mut shown = vec![];
+        let mut listed = vec![];
         for port in self.published[service].iter().flat_map(|(_, ports)| ports) {
-            if !shown.contains(port) {
-                shown.push(*port);
+            if !listed.contains(port) {
+                listed.push(*port);
             }
         }
-        shown
+        listed
     }
 
     fn request(&mut self, home: u16, core_request: CoreRequest) -> CoreReply {
@@ -129,7 +129,7 @@ impl World {
                 let waiter = Waiter { conn, stream: 1 };
                 self.request(home, CoreRequest::Publish { waiter, service: key, publication });
                 let entries = &mut self.published[service];
-                match entries.iter_mut().find(|(there, _)| *there == conn) {
+                match entries.iter_mut().find(|(other, _)| *other == conn) {
                     Some(entry) => entry.1 = ports,
                     None => entries.push((conn, ports)),
                 }
@@ -139,7 +139,7 @@ impl World {
                 let waiter = Waiter { conn, stream: 0 };
                 let key = self.keys[service].clone();
                 self.request(home, CoreRequest::Withdraw { waiter, service: key });
-                self.published[service].retain(|(there, _)| *there != conn);
+                self.published[service].retain(|(other, _)| *other != conn);
             }
             Step::Subscribe(home, service) => self.subscribe(home, service),
             Step::Uninterested(home, service) => {
@@ -153,7 +153,7 @@ impl World {
                 self.now.unix_ms += ms;
                 self.state.tick(self.now);
             }
-            Step::Drain(room) => self.drain(room),
+            Step::Drain(credit) => self.drain(credit),
         }
     }
 
@@ -198,23 +198,23 @@ impl World {
     fn record_view(&mut self, home: u16, service: usize, view: &View) {
         self.observe_revision(service, view.revision);
         let ports = view_ports(view);
-        if let Some((revision, known)) = self.sent.get(&(home, service)) {
+        if let Some((revision, previous)) = self.sent.get(&(home, service)) {
             assert!(view.revision >= *revision);
-            assert!(view.revision > *revision || *known == ports, "one revision, one list");
+            assert!(view.revision > *revision || *previous == ports, "one revision, one list");
         }
         self.sent.insert((home, service), (view.revision, ports));
     }
 
-    fn drain(&mut self, room: [usize; 3]) {
-        let mut given = SendCredit { replies: room.to_vec(), requests: room.to_vec() };
+    fn drain(&mut self, limits: [usize; 3]) {
+        let mut credit = SendCredit { replies: limits.to_vec(), requests: limits.to_vec() };
         let mut out = vec![];
-        self.state.drain(self.now, &mut given, &mut out);
-        for (core, room) in room.into_iter().enumerate() {
+        self.state.drain(self.now, &mut credit, &mut out);
+        for (core, limits) in limits.into_iter().enumerate() {
             let to = |effect: &&Effect| match effect {
                 Effect::CoreReply { to, .. } => usize::from(to.0.0) == core,
                 _ => false,
             };
-            assert!(out.iter().filter(to).count() <= room, "never more than there is room for");
+            assert!(out.iter().filter(to).count() <= limits, "never more than there is room for");
         }
         for effect in out {
             match effect {
@@ -273,7 +273,7 @@ impl World {
 proptest! {
     #[test]
     fn subscribers_converge_to_published_state(steps in steps()) {
-        let mut world = World::new();
+        let mut world = Harness::new();
         for step in steps {
             world.step(step);
         }

@@ -57,11 +57,10 @@ struct Record {
     ready: bool,
 }
 
-/// A client address.
 #[derive(Debug)]
 struct Address {
     to: SocketAddr,
-    /// Numbers of its subscriptions; never empty.
+    /// Indexes of its subscriptions; never empty.
     pollers: Vec<u32>,
 }
 
@@ -76,7 +75,7 @@ pub struct Pollers {
     last_number: u64,
     pub sent: u64,
     pub acknowledged: u64,
-    pub given_up: u64,
+    pub dropped: u64,
 }
 
 /// A subscription to notify.
@@ -100,10 +99,9 @@ pub struct PollerInfo<'a> {
     pub seen_ms: u64,
 }
 
-/// The result of [`Pollers::add`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AddOutcome {
-    /// A new subscription with this number. The caller must add it to the service.
+    /// A new subscription with this index. The caller must add it to the service.
     New(u32),
     Existing,
     /// The limit [`POLLERS_PER_CORE_MAX`] is reached.
@@ -120,7 +118,7 @@ impl Pollers {
             last_number: 0,
             sent: 0,
             acknowledged: 0,
-            given_up: 0,
+            dropped: 0,
         }
     }
 
@@ -132,17 +130,15 @@ impl Pollers {
         self.records.is_empty()
     }
 
-    /// Whether datagrams can be sent now.
     pub fn pending(&self) -> bool {
         !self.ready.is_empty()
     }
 
-    /// The highest number in use, plus one.
+    /// The highest index in use, plus one.
     pub fn end(&self) -> u32 {
         self.records.end()
     }
 
-    /// The subscription with this number.
     pub fn at(&self, at: u32) -> Option<PollerInfo<'_>> {
         let record = self.records.get(at)?;
         let Record { service, to, seen_ms, ref filter, ref agent, .. } = *record;
@@ -161,8 +157,8 @@ impl Pollers {
         wheel: &mut Wheel,
     ) -> AddOutcome {
         let address = self.address(to);
-        let known = self.at_address(address).find(|at| self.records[*at].service == service);
-        if let Some(at) = known {
+        let existing = self.at_address(address).find(|at| self.records[*at].service == service);
+        if let Some(at) = existing {
             let record = &mut self.records[at];
             record.seen_ms = now_ms;
             record.user = user;
@@ -242,7 +238,6 @@ impl Pollers {
         self.last_number
     }
 
-    /// Records that a datagram was sent.
     pub fn sent(&mut self, at: u32, number: u64, now_ms: u64, wheel: &mut Wheel) {
         self.sent += 1;
         let record = &mut self.records[at];
@@ -256,9 +251,9 @@ impl Pollers {
 
     /// Records an acknowledgement from a client address.
     pub fn acknowledged(&mut self, from: SocketAddr, number: u64, now_ms: u64, wheel: &mut Wheel) {
-        let theirs = self.at_address(self.address(from));
-        let theirs: Vec<u32> = theirs.filter(|at| self.records[*at].number == number).collect();
-        for at in theirs {
+        let matching = self.at_address(self.address(from));
+        let matching: Vec<u32> = matching.filter(|at| self.records[*at].number == number).collect();
+        for at in matching {
             self.acknowledged += 1;
             let record = &mut self.records[at];
             record.number = 0;
@@ -283,9 +278,9 @@ impl Pollers {
         let waits = record.number != 0;
         let late = waits && now_ms >= record.sent_ms + RETRANSMIT_MS;
         let newer = waits && record.held && now_ms >= record.sent_ms + COALESCE_MS;
-        let given_up = (late || newer) && record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
-        if given_up || now_ms >= record.seen_ms + IDLE_TIMEOUT_MS {
-            self.given_up += u64::from(given_up);
+        let is_dropped = (late || newer) && record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
+        if is_dropped || now_ms >= record.seen_ms + IDLE_TIMEOUT_MS {
+            self.dropped += u64::from(is_dropped);
             return self.remove(at);
         }
         if late || newer {
@@ -314,11 +309,10 @@ impl Pollers {
         Some(record.service)
     }
 
-    fn address(&self, of: SocketAddr) -> Option<u32> {
-        self.by_address.find(&of, |at| self.addresses[at].to == of)
+    fn address(&self, to: SocketAddr) -> Option<u32> {
+        self.by_address.find(&to, |at| self.addresses[at].to == to)
     }
 
-    /// Numbers of the subscriptions of an address.
     fn at_address(&self, address: Option<u32>) -> impl Iterator<Item = u32> {
         let address = address.and_then(|at| self.addresses.get(at));
         address.into_iter().flat_map(|address| address.pollers.iter().copied())

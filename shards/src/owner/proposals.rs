@@ -25,11 +25,11 @@ impl Proposals {
 
     /// Queues a command that no client waits for. False: too many wait already; retry later.
     pub fn propose(&mut self, change: NamingChange<'_>) -> bool {
-        let has_room = self.proposals.len() < PROPOSALS_WAITING_MAX;
-        if has_room {
+        let has_capacity = self.proposals.len() < PROPOSALS_WAITING_MAX;
+        if has_capacity {
             self.proposals.push_back(Command::Naming(change).encode());
         }
-        has_room
+        has_capacity
     }
 
     /// Proposes health changes. False: none was proposed, since too many commands wait; retry

@@ -29,10 +29,10 @@ const CLAIM_MS: u64 = 5_000;
 #[derive(Debug)]
 pub struct ReplicatedView {
     /// The version of the tables that was last applied.
-    seen: u64,
+    applied_version: u64,
     /// This core's first slot, and its slots as they were last applied.
     first: u32,
-    known: Vec<Arc<Slot>>,
+    slots: Vec<Arc<Slot>>,
 
     /// Services with a pending persistent registration. Each at most once.
     claims: VecDeque<ServiceId>,
@@ -50,13 +50,13 @@ pub struct ReplicatedView {
 
 impl ReplicatedView {
     pub fn new(core: Core, map: CoreMap) -> Self {
-        let is_own = |slot: &u32| map.core_of_slot(*slot) == core;
-        let first = (0..SLOTS).find(is_own).unwrap_or(SLOTS);
-        let own = (first..SLOTS).take_while(is_own).count();
+        let is_local = |slot: &u32| map.core_of_slot(*slot) == core;
+        let first = (0..SLOTS).find(is_local).unwrap_or(SLOTS);
+        let count = (first..SLOTS).take_while(is_local).count();
         Self {
-            seen: 0,
+            applied_version: 0,
             first,
-            known: vec![Arc::default(); own],
+            slots: vec![Arc::default(); count],
 
             claims: VecDeque::new(),
             sweeps: VecDeque::new(),
@@ -80,7 +80,8 @@ impl ReplicatedView {
         self.cleanup_since_ms
     }
 
-    /// The view was not complete until now, whatever the assessment says.
+    /// Restarts the period before a cleanup: this node's view was incomplete until now, regardless
+    /// of its reachability.
     pub(super) fn restart_cleanup(&mut self, now: Now) {
         self.cleanup_since_ms = self.cleanup_since_ms.and(Some(now.tick_ms));
     }
@@ -88,40 +89,40 @@ impl ReplicatedView {
     /// For a service that left the lists: its explicit settings will be removed if it stays unused.
     pub fn expire(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         let has_settings = service.entry().is_some_and(|entry| entry.explicit.is_some());
-        let Some(logged) = service.replicated.as_mut().filter(|_| has_settings) else { return };
-        if !std::mem::replace(&mut logged.expiry_queued, true) {
+        let Some(part) = service.replicated.as_mut().filter(|_| has_settings) else { return };
+        if !std::mem::replace(&mut part.expiry_queued, true) {
             self.expired.push_back((now.tick_ms, id));
         }
     }
 
     fn claim(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        let logged = service.replicated.get_or_insert_default();
-        if logged.claimed_until_ms == 0 {
+        let part = service.replicated.get_or_insert_default();
+        if part.claimed_until_ms == 0 {
             self.claims.push_back(id);
         }
-        logged.claimed_until_ms = now.tick_ms + CLAIM_MS;
+        part.claimed_until_ms = now.tick_ms + CLAIM_MS;
     }
 
     /// Applies the current replicated state. Costs one load if nothing changed, otherwise 2 µs for
     /// the slots of a whole node, plus the changes.
     pub fn catch_up(&mut self, cx: &mut Context<'_>, heartbeats: &mut Heartbeats) {
         let version = cx.env.tables.services().version();
-        if version == self.seen {
+        if version == self.applied_version {
             return;
         }
-        let seen = std::mem::replace(&mut self.seen, version);
+        let seen = std::mem::replace(&mut self.applied_version, version);
         let tables = &cx.env.tables;
-        for at in 0..self.known.len() {
+        for at in 0..self.slots.len() {
             let slot = self.first + at as u32;
             if tables.services().is_newer(slot, seen) {
                 let new = tables.services().slot(slot);
-                let old = std::mem::replace(&mut self.known[at], new.clone());
+                let old = std::mem::replace(&mut self.slots[at], new.clone());
                 self.compare(cx, heartbeats, &old.entries, &new.entries);
             }
         }
     }
 
-    /// Both are sorted.
+    /// Applies the differences between two sorted lists of entries.
     fn compare(
         &mut self,
         cx: &mut Context<'_>,
@@ -151,7 +152,6 @@ impl ReplicatedView {
         }
     }
 
-    /// Applies the replicated state of one service.
     fn apply_entry(
         &mut self,
         cx: &mut Context<'_>,
@@ -162,9 +162,9 @@ impl ReplicatedView {
         let (id, old) = cx.services.set_entry(cx.now, key, entry.clone());
         cx.queue_check(id);
         let service = cx.services.get(id).expect("indexed services exist");
-        let logged = service.replicated.as_mut().expect("set with the entry");
+        let part = service.replicated.as_mut().expect("set with the entry");
         if entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty())
-            && !std::mem::replace(&mut logged.sweep_queued, true)
+            && !std::mem::replace(&mut part.sweep_queued, true)
         {
             self.sweeps.push_back(id);
         }
@@ -180,12 +180,12 @@ impl ReplicatedView {
         cx: &mut Context<'_>,
         key: &ServiceKey,
     ) -> Result<(), String> {
-        let known = cx.services.find(key);
-        let service = known.and_then(|id| cx.services.get(id));
-        let by_clients = |service: &mut Service| {
+        let existing = cx.services.find(key);
+        let service = existing.and_then(|id| cx.services.get(id));
+        let is_ephemeral = |service: &mut Service| {
             !service.publishers.is_empty() || (service.listed && !service.persistent)
         };
-        if service.is_some_and(by_clients) {
+        if service.is_some_and(is_ephemeral) {
             return Err(format!(
                 "Current service {} is ephemeral service, can't register persistent instance.",
                 key.grouped()
@@ -213,12 +213,12 @@ impl ReplicatedView {
         for _ in 0..self.claims.len().min(CLEANED_PER_TICK_MAX) {
             let Some(id) = self.claims.pop_front() else { return };
             let Some(service) = cx.services.get(id) else { continue };
-            let Some(logged) = &mut service.replicated else { continue };
-            if cx.now.tick_ms < logged.claimed_until_ms {
+            let Some(part) = &mut service.replicated else { continue };
+            if cx.now.tick_ms < part.claimed_until_ms {
                 self.claims.push_back(id);
                 continue;
             }
-            logged.claimed_until_ms = 0;
+            part.claimed_until_ms = 0;
             cx.services.drop_idle(id);
         }
     }
@@ -235,10 +235,10 @@ impl ReplicatedView {
             let Some(service) = cx.services.get(id) else { continue };
             let key = service.key.clone();
             let listed = service.listed;
-            let Some(logged) = &mut service.replicated else { continue };
-            let explicit = logged.entry.as_ref().and_then(|entry| entry.explicit.as_ref());
+            let Some(part) = &mut service.replicated else { continue };
+            let explicit = part.entry.as_ref().and_then(|entry| entry.explicit.as_ref());
             let Some(explicit) = explicit.filter(|_| !listed) else {
-                logged.expiry_queued = false;
+                part.expiry_queued = false;
                 continue;
             };
             let remove = NamingChange::Remove {
@@ -262,24 +262,24 @@ impl ReplicatedView {
             let Some(service) = cx.services.get(id) else { continue };
             let due = expired_overrides(service, cx.now.tick_ms, cx.env.rules.expired_metadata_ms);
             let key = service.key.clone();
-            let Some(logged) = &mut service.replicated else { continue };
-            let has_any = logged.entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty());
-            logged.sweep_queued = has_any;
+            let Some(part) = &mut service.replicated else { continue };
+            let has_any = part.entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty());
+            part.sweep_queued = has_any;
             if has_any {
                 self.sweeps.push_back(id);
             }
             if may_delete && !due.is_empty() {
-                let places = due.iter().map(|over| InstanceRef {
+                let instances = due.iter().map(|over| InstanceRef {
                     ip: &over.ip,
                     port: over.port,
                     cluster: &over.cluster,
                     seen: over.revision,
                 });
-                let places = InstanceRef::list(places);
-                let places = InstanceRefs::new(&places);
+                let instances = InstanceRef::list(instances);
+                let instances = InstanceRefs::new(&instances);
                 proposals.propose(NamingChange::RemoveOverrides {
                     service: ServiceRef::from_key(&key),
-                    instances: places,
+                    instances,
                 });
             }
         }
@@ -291,23 +291,22 @@ impl ReplicatedView {
 fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
     let Some(entry) = service.entry().cloned() else { return Vec::new() };
     let registered: HashSet<(&str, i32, &str)> = {
-        let kept = entry.instances.iter().map(|kept| &kept.host);
-        let publications = service.publishers.from(0).map(|(.., publication)| publication);
-        let hosts = publications.flat_map(|publication| publication.hosts()).chain(kept);
+        let persistent = entry.instances.iter().map(|persistent| &persistent.host);
+        let publications = service.publishers.iter_from(0).map(|(.., publication)| publication);
+        let hosts = publications.flat_map(|publication| publication.hosts()).chain(persistent);
         hosts.map(|host| (host.ip(), host.port(), host.cluster())).collect()
     };
     let is_registered =
         |over: &&Arc<Override>| registered.contains(&(&*over.ip, over.port, &*over.cluster));
     let unused: Vec<_> =
         entry.overrides.iter().filter(|over| !is_registered(over)).cloned().collect();
-    let Some(logged) = &mut service.replicated else { return Vec::new() };
-    let old = std::mem::take(&mut logged.expired_overrides);
+    let Some(part) = &mut service.replicated else { return Vec::new() };
+    let old = std::mem::take(&mut part.expired_overrides);
     let since = |over: &Arc<Override>| {
-        let known = old.iter().find(|(known, _)| Arc::ptr_eq(known, over));
-        known.map_or(now_ms, |(_, since_ms)| *since_ms)
+        let previous = old.iter().find(|(previous, _)| Arc::ptr_eq(previous, over));
+        previous.map_or(now_ms, |(_, since_ms)| *since_ms)
     };
-    logged.expired_overrides = unused.iter().map(|over| (over.clone(), since(over))).collect();
-    let due =
-        logged.expired_overrides.iter().filter(|(_, since_ms)| now_ms >= since_ms + expired_ms);
+    part.expired_overrides = unused.iter().map(|over| (over.clone(), since(over))).collect();
+    let due = part.expired_overrides.iter().filter(|(_, since_ms)| now_ms >= since_ms + expired_ms);
     due.map(|(over, _)| over.clone()).take(OVERRIDE_REMOVALS_MAX).collect()
 }

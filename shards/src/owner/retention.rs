@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 /// The deadlines of retained publications on one owner core.
 #[derive(Debug, Default)]
 pub struct Retention {
-    /// Nodes that are gone and whose clients' instances are still listed.
+    /// Departed nodes whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// By running time of the process in ms, and a sequence number.
     deadlines: BTreeMap<(u64, u32), Moving>,
@@ -56,9 +56,9 @@ impl Retention {
         self.deadlines.insert((run_time_ms, sequence), moving);
     }
 
-    pub(super) fn set_departed(&mut self, peer: Peer, is_gone: bool) {
+    pub(super) fn set_departed(&mut self, peer: Peer, is_departed: bool) {
         self.departed.retain(|other| *other != peer);
-        self.departed.extend(is_gone.then_some(peer));
+        self.departed.extend(is_departed.then_some(peer));
     }
 
     /// Whether a client that disconnects has only just moved here, and may be reconnecting again.
@@ -82,9 +82,10 @@ impl Retention {
             return Vec::new();
         }
         let retained = publishers.versions().filter(|(client, version, _)| {
-            Flags::RETAINED.are_in(*version) || is_small && self.is_departed(*client)
+            Flags::RETAINED.are_set_in(*version) || is_small && self.is_departed(*client)
         });
-        let matching = retained.filter(|(.., of)| of.hosts().iter().all(&matches));
+        let matching =
+            retained.filter(|(.., publication)| publication.hosts().iter().all(&matches));
         matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
     }
 
@@ -92,22 +93,24 @@ impl Retention {
     /// may not know yet that its node is gone.
     fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
         let ClientKey::Remote { peer, .. } = client else { return false };
-        let is_there = |host: &Host| {
-            service.publishers.versions().any(|(other, version, of)| {
-                !other.is_from(peer) && !self.is_retained(other, version) && has_address(of, host)
+        let is_published = |host: &Host| {
+            service.publishers.versions().any(|(other, version, other_publication)| {
+                !other.is_from(peer)
+                    && !self.is_retained(other, version)
+                    && has_address(other_publication, host)
             })
         };
         service.publishers.len() <= REPLACED_SEARCHED_MAX
-            && publication.hosts().iter().all(is_there)
+            && publication.hosts().iter().all(is_published)
     }
 
     fn is_retained(&self, client: ClientKey, version: u32) -> bool {
-        Flags::RETAINED.are_in(version) || self.is_departed(client)
+        Flags::RETAINED.are_set_in(version) || self.is_departed(client)
     }
 
     fn is_departed(&self, client: ClientKey) -> bool {
-        let is_gone = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
-        matches!(client, ClientKey::Remote { peer, .. } if is_gone(peer))
+        let has_departed = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
+        matches!(client, ClientKey::Remote { peer, .. } if has_departed(peer))
     }
 
     /// Sets what a client of this node publishes. `Err` is Nacos' text if the service is
@@ -144,9 +147,9 @@ impl Retention {
         }
     }
 
-    /// On an isolated node, replaces a silent HTTP client by a copy that only this node lists. When
-    /// the partition heals, the client is dead or belongs to another node, and replicating it would
-    /// override either fact. Returns whether it was replaced.
+    /// On an isolated node, replaces an HTTP client that has missed its heartbeats by a copy that
+    /// only this node lists. When the partition heals, the client is dead or belongs to another
+    /// node, and replicating it would override either fact. Returns whether it was replaced.
     pub(super) fn disown(
         &mut self,
         cx: &mut Context<'_>,
@@ -192,7 +195,9 @@ impl Retention {
         {
             let moving @ Moving { id, client, since_ms, grace_ms } = first.remove();
             let service = cx.services.peek(id);
-            let Some((version, _)) = service.and_then(|of| of.publishers.versioned(client)) else {
+            let Some((version, _)) =
+                service.and_then(|service_record| service_record.publishers.versioned(client))
+            else {
                 continue;
             };
             left -= 1;
@@ -243,7 +248,8 @@ impl Retention {
         id: ServiceId,
         client: ClientKey,
     ) -> Option<Flags> {
-        let service = cx.services.peek(id).filter(|of| self.may_have_retained(of))?;
+        let service =
+            cx.services.peek(id).filter(|service_record| self.may_have_retained(service_record))?;
         let (version, new) = service.publishers.versioned(client)?;
         if self.is_retained(client, version) {
             return None;
@@ -306,8 +312,8 @@ impl Retention {
         rejects
     }
 
-    /// A peer no longer has a publication, and has not said why. Its client may have registered on
-    /// a node whose changes have not arrived yet. Returns whether it is retained.
+    /// A peer no longer has a publication, and has sent no removal. Its client may have registered
+    /// on a node whose changes have not arrived yet. Returns whether it is retained.
     pub(super) fn orphan(
         &mut self,
         cx: &mut Context<'_>,
@@ -318,7 +324,7 @@ impl Retention {
         let Some((version, publication)) = service.publishers.versioned(client) else {
             return false;
         };
-        let may_move = Flags::RETAINED.are_in(version)
+        let may_move = Flags::RETAINED.are_set_in(version)
             || cx.env.reachability.conditions.visibility != Visibility::Complete;
         if client.uses_heartbeats() || !may_move || self.has_moved(service, client, publication) {
             return false;
@@ -336,22 +342,24 @@ impl Retention {
         from: u32,
         scope: PurgeScope,
     ) -> Reply {
-        let (mut halved, mut kept) = (0, 0);
+        let (mut over_limit, mut kept) = (0, 0);
         let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
         for slot in from..end.min(cx.services.slots()) {
             let Some(service) = cx.services.at(slot) else { continue };
-            let mut gone = Vec::new();
+            let mut purged = Vec::new();
             let all = service.publishers.versions();
-            for (client, version, publication) in all.filter(|(of, ..)| of.is_from(peer)) {
+            for (client, version, publication) in
+                all.filter(|(publisher, ..)| publisher.is_from(peer))
+            {
                 let is_in_scope = match scope {
                     PurgeScope::Moved => self.has_moved(service, client, publication),
                     PurgeScope::Idle { .. }
-                        if !client.uses_heartbeats() || Flags::DIRECT.are_in(version) =>
+                        if !client.uses_heartbeats() || Flags::DIRECT.are_set_in(version) =>
                     {
                         continue;
                     }
-                    PurgeScope::Idle { idle_ms: silence_ms } => {
-                        self.is_silent(cx.env, client, publication, silence_ms)
+                    PurgeScope::Idle { idle_ms } => {
+                        self.has_timed_out(cx.env, client, publication, idle_ms)
                     }
                     PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
                         !is_slow_sdk(client, version)
@@ -359,17 +367,17 @@ impl Retention {
                     PurgeScope::All => true,
                 };
                 kept += u32::from(!is_in_scope);
-                gone.extend(is_in_scope.then_some(client));
+                purged.extend(is_in_scope.then_some(client));
             }
-            if gone.is_empty() {
+            if purged.is_empty() {
                 continue;
             }
             let is_sudden = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. })
-                && loss(service, peer) > cx.env.rules.sudden_loss;
-            halved += u32::from(is_sudden);
+                && loss_ratio(service, peer) > cx.env.rules.sudden_loss;
+            over_limit += u32::from(is_sudden);
             let Some(id) = cx.services.find(&service.key.clone()) else { continue };
             for client in
-                gone.into_iter().filter(|_| !is_sudden || scope != PurgeScope::WithinLossLimit)
+                purged.into_iter().filter(|_| !is_sudden || scope != PurgeScope::WithinLossLimit)
             {
                 cx.take(id, client, Cause::Node);
             }
@@ -381,23 +389,23 @@ impl Retention {
                 distro.remove_peer(peer);
             }
         }
-        Reply::Purged { next, over_limit: halved, kept }
+        Reply::Purged { next, over_limit, kept }
     }
 
     /// Whether an HTTP client of a departed node is dead. A heartbeat on any other node would have
     /// replaced this publication.
-    fn is_silent(
+    fn has_timed_out(
         &self,
         env: &Environment,
         client: ClientKey,
         publication: &Publication,
-        silence_ms: u64,
+        idle_ms: u64,
     ) -> bool {
         let is_late = |host: &Host| {
-            let times = env.times(host.heartbeat_times());
+            let times = env.timeouts(host.heartbeat_times());
             let timeout = if env.rules.expire_instance { times.timeout } else { times.delete };
             let cause = retention::Cause::Heartbeats { timeout_ms: timeout.into() };
-            Retained::new(cause, silence_ms).has_expired(env.reachability.conditions)
+            Retained::new(cause, idle_ms).has_expired(env.reachability.conditions)
         };
         self.is_departed(client)
             && env.is_health_check_enabled()
@@ -406,13 +414,13 @@ impl Retention {
 }
 
 fn has_address(publication: &Publication, host: &Host) -> bool {
-    publication.hosts().iter().any(|of| of.is_at(host.ip(), host.port()))
+    publication.hosts().iter().any(|other| other.is_at(host.ip(), host.port()))
 }
 
 /// The share of a service's instances that only clients of one other node publish.
-fn loss(service: &Service, peer: Peer) -> f32 {
+fn loss_ratio(service: &Service, peer: Peer) -> f32 {
     let (mut lost, mut left) = (HashSet::new(), HashSet::new());
-    for (_, client, publication) in service.publishers.from(0) {
+    for (_, client, publication) in service.publishers.iter_from(0) {
         let side = if client.is_from(peer) { &mut lost } else { &mut left };
         side.extend(publication.hosts().iter().map(|host| (host.ip(), host.port())));
     }

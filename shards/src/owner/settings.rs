@@ -1,5 +1,5 @@
-//! Services created, changed, removed and shown through the API (`naming.md` 11, `http-api.md` 3.2,
-//! 5, 7.3).
+//! Creates, updates, deletes and reads services for the API (`naming.md` 11, `http-api.md` 3.2, 5,
+//! 7.3).
 //!
 //! The owner core checks what clients publish; then the change goes through the Raft log.
 

@@ -18,7 +18,7 @@ use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::naming::host::Publication;
 use crate::naming::namespace_revisions::NamespaceRevisions;
-use crate::naming::publishers::Put;
+use crate::naming::publishers::PutOutcome;
 use crate::naming::replicated::Entry;
 use crate::naming::services::{Service, ServiceId, Services};
 use crate::naming::version::Flags;
@@ -162,13 +162,12 @@ impl ServiceTable {
     /// Drops the service's replicated part if it is empty, then the service if it is idle.
     pub fn drop_idle(&mut self, id: ServiceId) {
         let Some(service) = self.services.get(id) else { return };
-        if service.replicated.as_ref().is_some_and(|logged| logged.is_idle()) {
+        if service.replicated.as_ref().is_some_and(|part| part.is_idle()) {
             service.replicated = None;
         }
         self.services.remove_idle(id);
     }
 
-    /// The service of this name.
     pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
         self.services.at(self.services.find(key)?.slot())
     }
@@ -185,7 +184,7 @@ impl ServiceTable {
         self.services.raise_floor(revision);
     }
 
-    /// The highest revision that was shown.
+    /// The highest revision that was served.
     pub fn highest_revision(&self) -> u64 {
         self.changes.revision.max(self.services.created()).max(self.services.floor() + 1)
     }
@@ -217,12 +216,12 @@ impl ServiceTable {
         debug_assert_eq!(env.map.owner(key).0, env.core, "another core's service");
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         if !service.accepts_ephemeral(now.tick_ms) {
-            let what = match *publication {
+            let operation = match *publication {
                 Publication::One(_) => "register",
                 Publication::Batch(_) => "batch register",
             };
             return Err(format!(
-                "Current service {} is persistent service, can't {what} ephemeral instance.",
+                "Current service {} is persistent service, can't {operation} ephemeral instance.",
                 key.grouped()
             ));
         }
@@ -234,22 +233,22 @@ impl ServiceTable {
         self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &env.hasher);
         if let Some(distro) = &mut self.distro
-            && (put != Put::Same || version != 0)
+            && (put != PutOutcome::Same || version != 0)
         {
             let version = if version == 0 { distro.next_version() } else { version };
             let before = service.publishers.set_version(publisher, version);
             distro.changed(key, publisher, before, version);
         } else if version != 0 {
-            // The flags of an instance from the last run.
+            // Keeps the flags of an instance from the previous run.
             service.publishers.set_version(publisher, version);
         }
-        if put != Put::Same || version != 0 {
+        if put != PutOutcome::Same || version != 0 {
             self.unsaved.record(key, publisher);
         }
         match put {
-            Put::Same => return Ok((id, false)),
-            Put::First => self.publications += 1,
-            Put::Replaced(before) => self.instances -= before,
+            PutOutcome::Same => return Ok((id, false)),
+            PutOutcome::First => self.publications += 1,
+            PutOutcome::Replaced(before) => self.instances -= before,
         }
         self.instances += instances;
         if first {
@@ -265,7 +264,6 @@ impl ServiceTable {
         Ok((id, true))
     }
 
-    /// Removes what a client publishes.
     pub fn take(
         &mut self,
         now: Now,
@@ -314,7 +312,7 @@ impl ServiceTable {
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
-                let before = service.publishers.versioned(publisher).map_or(0, |of| of.0);
+                let before = service.publishers.versioned(publisher).map_or(0, |entry| entry.0);
                 let version = Flags::from_version(before).to_version(distro.next_version());
                 service.publishers.set_version(publisher, version);
                 distro.changed(&service.key, publisher, before, version);
@@ -379,30 +377,33 @@ impl ServiceTable {
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         let before = (service.listed, service.is_published());
         let earlier = self.events.snapshot_all(service);
-        let logged = service.replicated.get_or_insert_default();
-        let old = std::mem::replace(&mut logged.entry, entry.clone());
+        let part = service.replicated.get_or_insert_default();
+        let old = std::mem::replace(&mut part.entry, entry.clone());
         let count =
             |entry: &Option<Arc<Entry>>| entry.as_ref().map_or(0, |entry| entry.instances.len());
         self.persistent = self.persistent + count(&entry) - count(&old);
         let explicit_of = |entry: &Option<Arc<Entry>>| entry.as_ref()?.explicit.clone();
-        let (was_set, is_set) = (explicit_of(&old), explicit_of(&entry));
+        let (old_settings, new_settings) = (explicit_of(&old), explicit_of(&entry));
         let revision = |explicit: &Option<Arc<_>>| {
             explicit.as_ref().map(|explicit: &Arc<crate::naming::replicated::ExplicitSettings>| {
                 explicit.revision
             })
         };
         let published = service.is_published();
-        let is_touched = is_set.is_some() && revision(&was_set) != revision(&is_set);
-        if published || is_touched {
+        let settings_changed =
+            new_settings.is_some() && revision(&old_settings) != revision(&new_settings);
+        if published || settings_changed {
             service.listed = true;
-        } else if was_set.is_some() && is_set.is_none() {
+        } else if old_settings.is_some() && new_settings.is_none() {
             service.listed = false;
             service.persistent = false;
         }
-        let ephemeral = is_set.as_ref().is_none_or(|explicit| explicit.ephemeral);
-        if count(&entry) > 0 || (is_set.is_some() && !ephemeral && service.publishers.is_empty()) {
+        let ephemeral = new_settings.as_ref().is_none_or(|explicit| explicit.ephemeral);
+        if count(&entry) > 0
+            || (new_settings.is_some() && !ephemeral && service.publishers.is_empty())
+        {
             service.persistent = true;
-        } else if is_touched && was_set.is_none() {
+        } else if settings_changed && old_settings.is_none() {
             service.persistent = false;
         }
         if before != (service.listed, published) {
@@ -439,8 +440,8 @@ impl ServiceTable {
 
     /// Encodes the changes for other nodes. `None` on a standalone node.
     pub fn take_changes(&mut self, now: Now) -> Option<(Items, Option<Digests>)> {
-        let shown = self.highest_revision();
-        Some(self.distro.as_mut()?.take_changes(now, &self.services, shown))
+        let served = self.highest_revision();
+        Some(self.distro.as_mut()?.take_changes(now, &self.services, served))
     }
 
     pub fn take_unsaved(&mut self, env: &Environment) -> Reply {
@@ -535,14 +536,14 @@ impl ServiceTable {
     }
 
     /// The counts of this table; the others are 0.
-    pub fn census(&self) -> ServiceCounts {
+    pub fn counts(&self) -> ServiceCounts {
         ServiceCounts {
             services: self.services.len(),
             publications: self.publications,
             instances: self.instances,
             persistent: self.persistent,
             events: self.events.event_count(),
-            readers_rejected: self.events.readers_refused,
+            readers_rejected: self.events.readers_rejected,
             readers_behind: self.events.readers_behind,
             ..ServiceCounts::default()
         }

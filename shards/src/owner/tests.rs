@@ -89,8 +89,8 @@ fn queried(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<Strin
     assert_eq!(body.kind, "QueryServiceResponse");
     let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     let info = &json["serviceInfo"];
-    let shown = ips(info).into_iter().map(str::to_owned).collect();
-    (shown, info["lastRefTime"].as_u64().unwrap())
+    let listed = ips(info).into_iter().map(str::to_owned).collect();
+    (listed, info["lastRefTime"].as_u64().unwrap())
 }
 
 fn subscribed(core_reply: CoreReply) -> Arc<View> {
@@ -107,10 +107,10 @@ type Change = (u16, String, Arc<View>);
 fn drained(
     state: &mut OwnerState,
     now: Now,
-    room: &mut SendCredit,
+    credit: &mut SendCredit,
 ) -> (Vec<Change>, Vec<CoreRequest>) {
     let (mut changes, mut requests, mut out) = (vec![], vec![], vec![]);
-    state.drain(now, room, &mut out);
+    state.drain(now, credit, &mut out);
     for effect in out {
         match effect {
             Effect::CoreReply { to, core_reply: CoreReply::Changed { service, view } } => {
@@ -180,9 +180,9 @@ fn response_type_matches_request() {
     assert_eq!(kind_and_type(withdraw(me, &key)), expected, "nothing to withdraw");
     assert_eq!(kind_and_type(withdraw(me, &service(2))), expected, "no such service");
 
-    let nobody = Waiter { conn: me.conn, stream: 0 };
-    assert_eq!(state.handle(at(2), Core(1), withdraw(nobody, &key)), CoreReply::Confirmed);
-    let core_request = publish(nobody, &key, one(&key, "1"));
+    let no_reply = Waiter { conn: me.conn, stream: 0 };
+    assert_eq!(state.handle(at(2), Core(1), withdraw(no_reply, &key)), CoreReply::Confirmed);
+    let core_request = publish(no_reply, &key, one(&key, "1"));
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
     let core_request = CoreRequest::Uninterested { service: key };
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
@@ -393,7 +393,7 @@ fn cleaner_removes_services_empty_for_a_minute() {
     }
     state.handle(at(32_000), Core(1), publish(waiter(1, 2), &back, one(&back, "b")));
     drained(&mut state, at(32_000), &mut unlimited());
-    let gone = |state: &mut OwnerState, tick| {
+    let unlisted = |state: &mut OwnerState, tick| {
         state.tick(at(tick));
         let names = drained(state, at(tick), &mut unlimited()).1;
         let names = names.into_iter().map(|core_request| match core_request {
@@ -402,10 +402,10 @@ fn cleaner_removes_services_empty_for_a_minute() {
         });
         names.collect::<Vec<_>>()
     };
-    assert_eq!(gone(&mut state, 29_999), []);
-    assert_eq!(gone(&mut state, 33_000), [], "the first scan: none is old enough");
-    assert_eq!(gone(&mut state, 90_000), [], "no scan yet");
-    let mut first = gone(&mut state, 93_000);
+    assert_eq!(unlisted(&mut state, 29_999), []);
+    assert_eq!(unlisted(&mut state, 33_000), [], "the first scan: none is old enough");
+    assert_eq!(unlisted(&mut state, 90_000), [], "no scan yet");
+    let mut first = unlisted(&mut state, 93_000);
     first.sort();
     let mut expected = vec![old.clone(), watched.clone()];
     expected.sort();

@@ -31,19 +31,19 @@ impl Tombstones {
     ) {
         // Beyond the limit, a peer's stale instance stays listed until it misses heartbeats.
         if self.queue.len() < DISTRO_CHANGES_MAX {
-            let number = tombstone_key(service, ip, port);
+            let hash = tombstone_key(service, ip, port);
             let until_ms = now_ms + TOMBSTONE_TTL_MS;
-            let last = self.ended.entry(number).or_insert((end, until_ms));
+            let last = self.ended.entry(hash).or_insert((end, until_ms));
             *last = (end.max(last.0), until_ms);
-            self.queue.push_back((until_ms, number));
+            self.queue.push_back((until_ms, hash));
         }
     }
 
     /// The last removed registration of an address.
     pub fn last(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<Registration> {
         // Fast path: there are usually no tombstones.
-        let number = (!self.ended.is_empty()).then(|| tombstone_key(service, ip, port))?;
-        self.ended.get(&number).map(|(last, _)| *last)
+        let hash = (!self.ended.is_empty()).then(|| tombstone_key(service, ip, port))?;
+        self.ended.get(&hash).map(|(last, _)| *last)
     }
 
     /// Whether another moving instance can be retained. Without a limit, a client that keeps
@@ -57,19 +57,19 @@ impl Tombstones {
         self.moving.push_back((now_ms, service, client));
     }
 
-    /// Drops expired tombstones. Returns a moving instance that has expired, judged by when it
-    /// began to move.
+    /// Drops expired tombstones. Returns the oldest moving instance if `has_expired` is true for
+    /// its start time.
     pub fn next_due(
         &mut self,
         now_ms: u64,
         has_expired: impl Fn(u64) -> bool,
     ) -> Option<(ServiceKey, ClientKey)> {
-        while let Some((until_ms, number)) = self.queue.front()
+        while let Some((until_ms, hash)) = self.queue.front()
             && *until_ms <= now_ms
         {
             // The tombstone may have been renewed since.
-            if self.ended.get(number).is_some_and(|(_, until_ms)| *until_ms <= now_ms) {
-                self.ended.remove(number);
+            if self.ended.get(hash).is_some_and(|(_, until_ms)| *until_ms <= now_ms) {
+                self.ended.remove(hash);
             }
             self.queue.pop_front();
         }

@@ -8,7 +8,7 @@ use crate::message::body::{Body, InlineBytes, Json};
 use crate::message::waiter::Purpose;
 use crate::naming::fuzzy::NameChange;
 use crate::response;
-use crate::response::naming::{SyncKind, to_client};
+use crate::response::naming::{SyncKind, request_prefix};
 use nacre_proto::code::Code;
 use nacre_proto::config::ListenContext;
 use nacre_proto::json;
@@ -53,16 +53,16 @@ pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
             Body::new(kind.response_kind(), Json::Static(SUCCESS))
         }
-        Ok(CommandReply::Rejected(refused)) => {
+        Ok(CommandReply::Rejected(rejection)) => {
             // On gRPC only capacity errors keep their own code.
-            let code = match refused.code {
+            let code = match rejection.code {
                 Code::ClusterQuotaReached
                 | Code::GroupQuotaReached
                 | Code::TenantQuotaReached
-                | Code::ContentTooLarge => refused.code,
+                | Code::ContentTooLarge => rejection.code,
                 _ => Code::ServerError,
             };
-            response::naming::typed_error(kind, code.number(), &refused.text)
+            response::naming::typed_error(kind, code.number(), &rejection.text)
         }
         Err(error) => {
             response::naming::typed_error(kind, Code::OverThreshold.number(), error.message())
@@ -105,7 +105,7 @@ pub fn fuzzy() -> Body {
 /// `ConfigChangeNotifyRequest`. The tenant is omitted for clients that listened with a blank one.
 pub fn notify(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
     let name = key.name();
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"dataId\":");
     json::write_string(&mut out, name.data_id);
     out.extend_from_slice(b",\"group\":");
@@ -121,7 +121,7 @@ pub fn notify(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
 /// `ClientConfigMetricRequest`: requests a client's metrics, and its copies of one config if a
 /// group key is given.
 pub fn client_metrics(request_id: u64, config: Option<&str>) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"metricsKeys\":[");
     if let Some(key) = config {
         for (before, kind) in [("", "cacheData"), (",", "snapshotData")] {
@@ -148,7 +148,7 @@ pub fn group_key(key: &ConfigKey) -> String {
 /// `ConfigFuzzyWatchSyncRequest`. The last message of an initial synchronisation has no contexts
 /// and batch numbers 0.
 pub fn fuzzy_sync(request_id: u64, sync: &response::naming::FuzzySync<'_, ConfigKey>) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"groupKeyPattern\":");
     json::write_string(&mut out, sync.pattern);
     if sync.kind != SyncKind::Finish {
@@ -176,9 +176,8 @@ pub fn fuzzy_sync(request_id: u64, sync: &response::naming::FuzzySync<'_, Config
     Body::new("ConfigFuzzyWatchSyncRequest", Json::Owned(out))
 }
 
-/// `ConfigFuzzyWatchChangeNotifyRequest`.
 pub fn fuzzy_change(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"groupKey\":");
     json::write_string(&mut out, &group_key(key));
     out.extend_from_slice(match change {

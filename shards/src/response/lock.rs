@@ -1,26 +1,28 @@
 //! The responses and pushes of the lock module (`grpc-protocol.md` 11.4).
 
-use crate::durable::locks::change::Outcome;
+use crate::durable::locks::change::LockOutcome;
 use crate::durable::locks::claim::LockKey;
 use crate::message::body::{Body, Json};
 use crate::message::lock::LockError;
-use crate::response::naming::{to_client, typed_error};
+use crate::response::naming::{request_prefix, typed_error};
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::request::Kind;
 
 /// `LockOperationResponse`. Clients before 3.3 read `result`, later ones `lockResult`.
-pub fn outcome(outcome: Outcome) -> Body {
+pub fn outcome(outcome: LockOutcome) -> Body {
     let (hold_count, position, failure) = match outcome {
-        Outcome::Held { hold_count, .. } | Outcome::Released { hold_count } => {
+        LockOutcome::Held { hold_count, .. } | LockOutcome::Released { hold_count } => {
             (hold_count, -1, None)
         }
-        Outcome::Removed => (0, -1, None),
-        Outcome::Queued { position } => (0, position.into(), Some("The lock is busy; waiting.")),
-        Outcome::Busy => (0, -1, Some("The lock is busy.")),
-        Outcome::NotFound => (0, -1, Some("The owner does not hold or wait for the lock.")),
-        Outcome::TooManyClaims => return error(LockError::TooManyClaims),
-        Outcome::TooManyWaiters => return error(LockError::TooManyWaiters),
+        LockOutcome::Removed => (0, -1, None),
+        LockOutcome::Queued { position } => {
+            (0, position.into(), Some("The lock is busy; waiting."))
+        }
+        LockOutcome::Busy => (0, -1, Some("The lock is busy.")),
+        LockOutcome::NotFound => (0, -1, Some("The owner does not hold or wait for the lock.")),
+        LockOutcome::TooManyClaims => return error(LockError::TooManyClaims),
+        LockOutcome::TooManyWaiters => return error(LockError::TooManyWaiters),
     };
     let mut out = br#"{"resultCode":200,"errorCode":0,"result":"#.to_vec();
     json::write_bool(&mut out, failure.is_none());
@@ -48,7 +50,7 @@ pub fn error(error: LockError) -> Body {
 
 /// `LockNotificationRequest`: the waiter may acquire the lock now.
 pub fn available(request_id: u64, key: &LockKey, owner: &str) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","lockKey":"#);
     json::write_string(&mut out, &key.name);
     out.extend_from_slice(br#","lockType":"#);

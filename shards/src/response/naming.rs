@@ -4,7 +4,7 @@
 //! Clients accept the keys in any order; which keys are present is as in Nacos. Responses carry no
 //! `requestId`; requests to a client carry `headers` (empty) and `module`.
 
-use crate::budget::Rejection;
+use crate::budget::BudgetRejection;
 use crate::durable::answer::{CommandReply, CommitError};
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
@@ -34,12 +34,10 @@ const fn fixed(kind: &'static str, json: &'static str) -> Body {
     Body::new(kind, Json::Static(json))
 }
 
-/// `HealthCheckResponse`.
 pub fn health() -> Body {
     fixed("HealthCheckResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
-/// `ServerCheckResponse`.
 pub fn server_check(connection_id: &str) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"connectionId":"#.to_vec();
     json::write_string(&mut out, connection_id);
@@ -63,7 +61,6 @@ pub fn deregistered() -> Body {
     )
 }
 
-/// `BatchInstanceResponse`.
 pub fn batch() -> Body {
     fixed(
         "BatchInstanceResponse",
@@ -144,8 +141,8 @@ pub fn notify(request_id: u64, info: Bytes) -> Body {
     Body::new(NOTIFY_REQUEST, json)
 }
 
-/// Any message as a client with these quirks can parse it. The instances of a `ServiceInfo` stay
-/// shared with other clients; only the members after them are copied.
+/// Adapts a message for a client with these quirks. The instances of a `ServiceInfo` stay shared
+/// with other clients; only the members after them are copied.
 pub fn adapt(mut body: Body, quirks: Quirks) -> Body {
     if quirks.requires_legacy_all_ips
         && matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
@@ -174,15 +171,14 @@ pub fn setup_ack(abilities: &[(&str, bool)]) -> Body {
     Body::new("SetupAckRequest", Json::Owned(out))
 }
 
-/// `ClientDetectionRequest`.
 pub fn client_detection(request_id: u64) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","module":"internal"}"#);
     Body::new("ClientDetectionRequest", Json::Owned(out))
 }
 
 /// The start of a request to a client: the members that all of them have.
-pub(crate) fn to_client(request_id: u64) -> Vec<u8> {
+pub(crate) fn request_prefix(request_id: u64) -> Vec<u8> {
     let mut out = br#"{"headers":{},"requestId":""#.to_vec();
     out.extend_from_slice(Digits::new(request_id).as_str().as_bytes());
     out.push(b'"');
@@ -202,7 +198,7 @@ pub fn connect_reset(
     redirect: Option<Redirect<'_>>,
     connection_id: Option<&str>,
 ) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     let members = [
         (",\"serverIp\":", redirect.map(|to| to.ip)),
         (",\"serverPort\":", redirect.map(|to| to.port)),
@@ -260,9 +256,8 @@ fn changed_type(change: NameChange) -> &'static str {
     }
 }
 
-/// `NamingFuzzyWatchSyncRequest`.
 pub fn fuzzy_sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"syncType\":");
     json::write_string(&mut out, sync.kind.name());
     out.extend_from_slice(b",\"groupKeyPattern\":");
@@ -286,9 +281,8 @@ pub fn fuzzy_sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
     Body::new("NamingFuzzyWatchSyncRequest", Json::Owned(out))
 }
 
-/// `NamingFuzzyWatchChangeNotifyRequest`.
 pub fn fuzzy_change(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
-    let mut out = to_client(request_id);
+    let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","syncType":"FUZZY_WATCH_RESOURCE_CHANGED","serviceKey":"#);
     json::write_string(&mut out, service.text());
     out.extend_from_slice(b",\"changedType\":");
@@ -308,10 +302,12 @@ pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -
     match outcome {
         Ok(CommandReply::Done { .. }) if purpose == Purpose::Register => registered(),
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => deregistered(),
-        Ok(CommandReply::Rejected(refused)) if refused.code == Code::OverThreshold => {
-            typed_error(Kind::PersistentInstance, Code::OverThreshold.number(), &refused.text)
+        Ok(CommandReply::Rejected(rejection)) if rejection.code == Code::OverThreshold => {
+            typed_error(Kind::PersistentInstance, Code::OverThreshold.number(), &rejection.text)
         }
-        Ok(CommandReply::Rejected(refused)) => exception(refused.code.number(), &refused.text),
+        Ok(CommandReply::Rejected(rejection)) => {
+            exception(rejection.code.number(), &rejection.text)
+        }
         Err(error) => {
             let code = Code::OverThreshold.number();
             typed_error(Kind::PersistentInstance, code, error.message())
@@ -330,15 +326,15 @@ pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
 }
 
 /// The response to a rejected read request.
-pub fn rejected_read(kind: Kind, answer: &message::result::CallResult) -> Body {
-    let message::result::CallResult::Rejected(refused) = answer else {
-        unreachable!("{kind:?} is not answered with {answer:?}")
+pub fn rejected_read(kind: Kind, result: &message::result::CallResult) -> Body {
+    let message::result::CallResult::Rejected(rejection) = result else {
+        unreachable!("{kind:?} is not answered with {result:?}")
     };
-    let code = match refused.reason {
+    let code = match rejection.reason {
         ErrorKind::Invalid => Code::InvalidParam,
-        _ => refused.code,
+        _ => rejection.code,
     };
-    typed_error(kind, code.number(), &refused.text)
+    typed_error(kind, code.number(), &rejection.text)
 }
 
 /// An error of the request's own response type, `resultCode` 500, as Nacos' request filters send
@@ -348,12 +344,12 @@ pub fn typed_error(kind: Kind, code: i32, message: &str) -> Body {
 }
 
 /// The error response to a request of this kind: its own type or `ErrorResponse`.
-pub fn rejection(refusal: &GrpcRejection, kind: Kind) -> Body {
-    let (result_code, error_code) = (refusal.result_code, refusal.error_code);
-    if refusal.typed {
-        typed_failure(kind, result_code, error_code, &refusal.message)
+pub fn rejection_body(error: &GrpcRejection, kind: Kind) -> Body {
+    let (result_code, error_code) = (error.result_code, error.error_code);
+    if error.typed {
+        typed_failure(kind, result_code, error_code, &error.message)
     } else {
-        failure(ERROR_RESPONSE, "", result_code, error_code, &refusal.message)
+        failure(ERROR_RESPONSE, "", result_code, error_code, &error.message)
     }
 }
 
@@ -379,7 +375,6 @@ fn failure(
     Body { kind: response, json: Json::Owned(out), error_code }
 }
 
-/// Why a gRPC request is rejected.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GrpcRejection {
     /// True: sent as the request's own response type; false: as `ErrorResponse`.
@@ -390,9 +385,8 @@ pub struct GrpcRejection {
 }
 
 impl GrpcRejection {
-    /// The response to a request of this kind.
     pub fn body(&self, kind: Kind) -> Body {
-        crate::response::naming::rejection(self, kind)
+        crate::response::naming::rejection_body(self, kind)
     }
 
     pub(crate) fn typed(message: impl Into<Cow<'static, str>>) -> Self {
@@ -422,8 +416,8 @@ pub(crate) fn over_limit(message: &'static str) -> GrpcRejection {
     GrpcRejection { typed: true, result_code: 500, error_code: 503, message }
 }
 
-impl From<Rejection> for GrpcRejection {
-    fn from(rejection: Rejection) -> Self {
+impl From<BudgetRejection> for GrpcRejection {
+    fn from(rejection: BudgetRejection) -> Self {
         over_limit(rejection.message())
     }
 }

@@ -18,8 +18,8 @@ fn handle(shard: &mut Shard, at: u64, message: Message<'_>) -> Vec<Effect> {
 
 fn drain(shard: &mut Shard, at: u64) -> Vec<Effect> {
     let mut effects = Effects::default();
-    let room = DrainLimits { changes: &[100, 100], pushes: PUSHES_PER_TURN_MAX };
-    shard.drain(now(at), room, &mut effects);
+    let limits = DrainLimits { changes: &[100, 100], pushes: PUSHES_PER_TURN_MAX };
+    shard.drain(now(at), limits, &mut effects);
     effects.list
 }
 
@@ -42,7 +42,7 @@ fn call(shard: &mut Shard, at: u64, conn: ConnKey, request: Request<'_>) -> Vec<
 }
 
 #[test]
-fn on_one_core_everything_happens_within_the_call() {
+fn single_core_handles_requests_synchronously() {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     assert!(!shard.started());
     handle(&mut shard, 0, Message::Started);

@@ -1,17 +1,17 @@
 //! The clients' side of a run: their actions, and the delivery of messages to them.
 
 use crate::key::{ConnKey, Core};
-use crate::sim::client::{Online, Op, Reaction, Wire};
+use crate::sim::client::{Op, Reaction, ServerMessage, Session};
 use crate::sim::server::Input;
 use crate::sim::workload::{self, Action};
 use crate::sim::world::{EPOCH_MS, Event, World};
 
 impl World {
-    pub(super) fn online(&mut self, client: usize, conn: ConnKey) -> Option<&mut Online> {
+    pub(super) fn online(&mut self, client: usize, conn: ConnKey) -> Option<&mut Session> {
         self.clients[client].as_mut().filter(|online| online.conn == conn)
     }
 
-    pub(super) fn act(&mut self, client: usize) {
+    pub(super) fn step_client(&mut self, client: usize) {
         if self.healed {
             return;
         }
@@ -37,11 +37,11 @@ impl World {
         }
     }
 
-    pub(super) fn perform(&mut self, client: usize, act: Action) {
-        self.log(|_| format!("client {client}: {act:?}"));
+    pub(super) fn perform(&mut self, client: usize, action: Action) {
+        self.log(|_| format!("client {client}: {action:?}"));
         let Some(online) = &mut self.clients[client] else { return };
         let (conn, core) = (online.conn, online.core);
-        match act {
+        match action {
             Action::Call(_) => {}
             Action::Reading(reads) => {
                 online.reads = reads;
@@ -53,7 +53,7 @@ impl World {
                 online.frozen = true;
                 self.clock.at(self.clock.now_ms + ms, Event::Thaw(client, conn));
             }
-            Action::Leave { politely } => {
+            Action::Leave { is_graceful: politely } => {
                 let input = Input::Disconnected { conn };
                 if politely {
                     self.send_to_server(client, input);
@@ -71,7 +71,7 @@ impl World {
         let id_ms = EPOCH_MS + self.connected;
         let conn = self.servers[usize::from(core.0)].accept(client);
         self.log(|_| format!("client {client} connects as {conn:?}"));
-        self.clients[client] = Some(Online::new(conn, core, self.clock.now_ms));
+        self.clients[client] = Some(Session::new(conn, core, self.clock.now_ms));
         self.clock.at(self.clock.now_ms, Event::Arrive(core, Input::Connected { conn, id_ms }));
     }
 
@@ -124,7 +124,7 @@ impl World {
         self.clock.at(online.to_server_ms, Event::Arrive(online.core, input));
     }
 
-    pub(super) fn send_to_client(&mut self, conn: ConnKey, wire: Wire) {
+    pub(super) fn send_to_client(&mut self, conn: ConnKey, wire: ServerMessage) {
         let server = &self.servers[usize::from(conn.home.0.0)];
         let Some(client) = server.client_of(conn) else { return };
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
@@ -138,16 +138,16 @@ impl World {
         &mut self,
         client: usize,
         conn: ConnKey,
-        wire: Wire,
+        wire: ServerMessage,
     ) -> Result<(), String> {
         let unread_max = self.faults.unread_max;
         let Some(online) = self.online(client, conn) else { return Ok(()) };
-        if matches!(wire, Wire::Lost) {
+        if matches!(wire, ServerMessage::Lost) {
             self.clients[client] = None;
             return Ok(());
         }
         if online.reads && !online.frozen && online.unread.is_empty() {
-            return self.read(client, &wire);
+            return self.decoded(client, &wire);
         }
         online.unread.push_back(wire);
         if online.unread.len() > unread_max && !online.congested {
@@ -176,22 +176,24 @@ impl World {
                 }
                 return Ok(());
             };
-            self.read(client, &wire)?;
+            self.decoded(client, &wire)?;
         }
         Ok(())
     }
 
-    pub(super) fn read(&mut self, client: usize, wire: &Wire) -> Result<(), String> {
+    pub(super) fn decoded(&mut self, client: usize, wire: &ServerMessage) -> Result<(), String> {
         self.log(|_| match wire {
-            Wire::Reply(stream, read) => {
+            ServerMessage::Reply(stream, read) => {
                 format!("client {client} reads on {stream}: {}", read.json)
             }
-            Wire::Push(read) => format!("client {client} reads {}: {}", read.kind, read.json),
-            Wire::Lost => format!("client {client} is disconnected"),
+            ServerMessage::Push(read) => {
+                format!("client {client} reads {}: {}", read.kind, read.json)
+            }
+            ServerMessage::Lost => format!("client {client} is disconnected"),
         });
         let Some(online) = &mut self.clients[client] else { return Ok(()) };
         let conn = online.conn;
-        if let Wire::Reply(stream, read) = wire
+        if let ServerMessage::Reply(stream, read) = wire
             && let Some(op) = online.calls.get(stream)
         {
             self.log.verify(conn, *stream, op, read)?;
@@ -205,7 +207,7 @@ impl World {
                 self.send_later(client, conn, more);
             }
             Reaction::Responded(stream) => {
-                if let Wire::Reply(_, read) = wire
+                if let ServerMessage::Reply(_, read) = wire
                     && self.probe == Some(client)
                 {
                     self.on_probe_response(stream, read);
@@ -228,7 +230,7 @@ impl World {
     }
 
     pub(super) fn acknowledge(&mut self, client: usize, conn: ConnKey, request_id: u64) {
-        if self.random.percent(self.faults.mute) {
+        if self.random.percent(self.faults.no_ack) {
             return;
         }
         let accepted = !self.random.percent(self.faults.nack);

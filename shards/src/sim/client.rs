@@ -8,7 +8,6 @@ use nacre_proto::naming::{self as wire, FuzzyWatchRequest, ServiceListRequest};
 use nacre_proto::request::Request;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A request of a client.
 #[derive(Debug, Clone)]
 pub enum Op {
     Health,
@@ -50,7 +49,6 @@ impl Instance {
         format!("{}:{}:{}", self.ip, self.port, self.cluster)
     }
 
-    /// The instance in its wire format.
     pub fn wire(&self) -> wire::Instance<'static> {
         wire::Instance {
             ip: Some(self.ip.clone().into()),
@@ -149,7 +147,7 @@ fn subscribe_request(service: &ServiceKey, clusters: &'static str, on: bool) -> 
 
 /// A message to a client.
 #[derive(Debug)]
-pub enum Wire {
+pub enum ServerMessage {
     Reply(u32, Decoded),
     Push(Decoded),
     /// The connection was closed.
@@ -158,15 +156,15 @@ pub enum Wire {
 
 /// A client with a connection.
 #[derive(Debug)]
-pub struct Online {
+pub struct Session {
     pub conn: ConnKey,
     pub core: Core,
     pub set_up: bool,
-    /// It reads messages.
+    /// Whether it reads messages.
     pub reads: bool,
-    /// It does nothing: it neither reads nor sends.
+    /// Whether it neither reads nor sends.
     pub frozen: bool,
-    pub unread: VecDeque<Wire>,
+    pub unread: VecDeque<ServerMessage>,
     /// The server was notified that it does not read.
     pub congested: bool,
     /// Arrival time of the last message in each direction. Messages on a connection keep their
@@ -177,17 +175,16 @@ pub struct Online {
     pub calls: BTreeMap<u32, Op>,
     pub expected: Expected,
     /// The latest list of each subscribed service.
-    pub seen: BTreeMap<ServiceKey, Seen>,
+    pub seen: BTreeMap<ServiceKey, ReceivedList>,
     /// Known names of each fuzzy watch.
     pub known_names: BTreeMap<&'static str, BTreeSet<String>>,
-    /// What it knows of configs.
     pub configs: ClientConfigs,
     last_id: u64,
 }
 
 /// The latest list of a service that a client received.
 #[derive(Debug, Clone)]
-pub struct Seen {
+pub struct ReceivedList {
     pub list: List,
     /// Lists with a lower revision are an error, also after the response to a query.
     floor: u64,
@@ -210,7 +207,7 @@ pub enum Reaction {
     SendLater(Vec<Op>),
 }
 
-impl Online {
+impl Session {
     pub fn new(conn: ConnKey, core: Core, now_ms: u64) -> Self {
         Self {
             conn,
@@ -233,38 +230,38 @@ impl Online {
     }
 
     /// Handles a message. Returns an error if the server must never send it.
-    pub fn read(&mut self, wire: &Wire, names: &[ServiceKey]) -> Result<Reaction, String> {
+    pub fn read(&mut self, wire: &ServerMessage, names: &[ServiceKey]) -> Result<Reaction, String> {
         match wire {
-            Wire::Lost => Ok(Reaction::Nothing),
-            Wire::Reply(stream, read) => self.read_reply(*stream, read, names),
-            Wire::Push(read) => self.read_push(read, names),
+            ServerMessage::Lost => Ok(Reaction::Nothing),
+            ServerMessage::Reply(stream, read) => self.read_reply(*stream, read, names),
+            ServerMessage::Push(read) => self.read_push(read, names),
         }
     }
 
     fn read_reply(
         &mut self,
         stream: u32,
-        read: &Decoded,
+        decoded: &Decoded,
         names: &[ServiceKey],
     ) -> Result<Reaction, String> {
         let Some(op) = self.calls.remove(&stream) else {
             return Err(format!("a response on stream {stream} without a request"));
         };
-        let more = configs::on_response(self, &op, read);
+        let more = configs::on_response(self, &op, decoded);
         if !more.is_empty() {
             return Ok(Reaction::SendLater(more));
         }
-        if matches!(op, Op::ConfigQuery(..)) && read.error_code() == 300 {
+        if matches!(op, Op::ConfigQuery(..)) && decoded.error_code() == 300 {
             return Ok(Reaction::Responded(stream));
         }
-        if !read.success() {
-            return match read.error_code() {
+        if !decoded.success() {
+            return match decoded.error_code() {
                 300 | 301 | 503 => Ok(Reaction::Responded(stream)),
-                _ => Err(format!("{op:?} was refused: {}", read.json)),
+                _ => Err(format!("{op:?} was refused: {}", decoded.json)),
             };
         }
         self.expected.apply(&op);
-        let list = read.list();
+        let list = decoded.list();
         match (&op, list) {
             (Op::Subscribe(..), Some(list)) => self.accept_list(list, names, 0)?,
             (Op::Unsubscribe(service), _) => _ = self.seen.remove(service),
@@ -280,11 +277,11 @@ impl Online {
                 }
             }
             (Op::Watch(pattern, known), _) => {
-                let said = || known.iter().flatten().cloned().collect();
+                let initial = || known.iter().flatten().cloned().collect();
                 if known.is_none() {
                     self.known_names.insert(pattern, BTreeSet::new());
                 } else {
-                    self.known_names.entry(pattern).or_insert_with(said);
+                    self.known_names.entry(pattern).or_insert_with(initial);
                 }
             }
             (Op::Cancel(pattern), _) => _ = self.known_names.remove(pattern),
@@ -293,9 +290,9 @@ impl Online {
         Ok(Reaction::Responded(stream))
     }
 
-    fn read_push(&mut self, read: &Decoded, names: &[ServiceKey]) -> Result<Reaction, String> {
-        let Some(id) = read.request_id() else {
-            return match read.kind {
+    fn read_push(&mut self, decoded: &Decoded, names: &[ServiceKey]) -> Result<Reaction, String> {
+        let Some(id) = decoded.request_id() else {
+            return match decoded.kind {
                 "SetupAckRequest" => Ok(Reaction::Nothing),
                 kind => Err(format!("{kind} without a requestId")),
             };
@@ -304,27 +301,27 @@ impl Online {
             return Err(format!("push id {id} after {}", self.last_id));
         }
         self.last_id = id;
-        if let Some(more) = configs::on_push(self, read)? {
+        if let Some(more) = configs::on_push(self, decoded)? {
             return Ok(Reaction::AckAndSend(id, more));
         }
-        match read.kind {
+        match decoded.kind {
             "NotifySubscriberRequest" => {
-                let list = read.list().ok_or("a push without a list")?;
+                let list = decoded.list().ok_or("a push without a list")?;
                 self.accept_list(list, names, 1)?;
                 Ok(Reaction::Ack(id))
             }
             "ClientDetectionRequest" | "ConnectResetRequest" => Ok(Reaction::Alive(id)),
             "NamingFuzzyWatchSyncRequest" => {
-                let pattern = read.text("groupKeyPattern");
+                let pattern = decoded.text("groupKeyPattern");
                 if let Some((_, known)) =
                     self.known_names.iter_mut().find(|(key, _)| **key == pattern)
                 {
-                    apply_changes(known, &read.contexts());
+                    apply_changes(known, &decoded.contexts());
                 }
                 Ok(Reaction::Ack(id))
             }
             "NamingFuzzyWatchChangeNotifyRequest" => {
-                let contexts = read.contexts();
+                let contexts = decoded.contexts();
                 for (pattern, known) in &mut self.known_names {
                     let matching: Vec<_> =
                         contexts.iter().filter(|(name, _)| matches(pattern, name)).collect();
@@ -353,7 +350,7 @@ impl Online {
             ));
         }
         let pushes = pushes + before.map_or(0, |seen| seen.pushes);
-        self.seen.insert(service.clone(), Seen { floor: list.revision, list, pushes });
+        self.seen.insert(service.clone(), ReceivedList { floor: list.revision, list, pushes });
         Ok(())
     }
 }

@@ -27,7 +27,7 @@ use crate::sim::random::Random;
 use faults::Faults;
 use world::World;
 
-/// One seed in so many is a [`maintenance`] run.
+/// One seed in this many is a [`maintenance`] run.
 const MAINTENANCE_EVERY: u64 = 5;
 
 /// Counters of a run, to verify that runs exercise what they should.
@@ -50,10 +50,10 @@ pub struct Summary {
     pub switches: u64,
     /// Services whose removal was delayed, because they would have lost too many instances with a
     /// node.
-    pub spared: u64,
+    pub deferred_services: u64,
     pub lists: u64,
     pub registrations: u64,
-    pub beats: u64,
+    pub heartbeats: u64,
 }
 
 impl std::ops::AddAssign for Summary {
@@ -71,10 +71,10 @@ impl std::ops::AddAssign for Summary {
         self.link_messages += other.link_messages;
         self.broken_links += other.broken_links;
         self.switches += other.switches;
-        self.spared += other.spared;
+        self.deferred_services += other.deferred_services;
         self.lists += other.lists;
         self.registrations += other.registrations;
-        self.beats += other.beats;
+        self.heartbeats += other.heartbeats;
     }
 }
 

@@ -13,7 +13,7 @@ use crate::durable::{Record, Table};
 use crate::key::{ConnKey, Core};
 use crate::message::Message;
 use crate::message::waiter::{Purpose, Waiter};
-use crate::sim::client::{Online, Op, matches};
+use crate::sim::client::{Op, Session, matches};
 use crate::sim::random::Random;
 use crate::sim::reading::Decoded;
 use crate::sim::server::Input;
@@ -46,7 +46,6 @@ pub struct Log {
 /// The changes of a batch that cores are notified of: configs, and slots of services.
 type AppliedBatch = (Arc<[ConfigChange]>, Arc<[u32]>);
 
-/// A proposed command.
 #[derive(Debug)]
 pub struct Proposal {
     pub from: Core,
@@ -76,32 +75,31 @@ impl Log {
         self.waiting.push_back(proposal);
     }
 
-    /// Whether no command is waiting.
     pub fn is_idle(&self) -> bool {
         self.waiting.is_empty()
     }
 
     /// Applies some of the waiting commands as one batch. Returns the input for the Raft core.
-    pub fn commit(&mut self, refuses: u64, random: &mut Random) -> Vec<Input> {
+    pub fn commit(&mut self, reject_percent: u64, random: &mut Random) -> Vec<Input> {
         let count = random.between(1, self.waiting.len().max(1) as u64) as usize;
         let batch: Vec<_> = self.waiting.drain(..count.min(self.waiting.len())).collect();
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         for Proposal { from, waiter, purpose, command } in batch {
-            let outcome = if random.percent(refuses) {
+            let outcome = if random.percent(reject_percent) {
                 Err(CommitError::Full)
             } else {
                 let mut records = Vec::new();
-                let answer = self.state.apply(self.commits, &command, &mut records);
+                let reply = self.state.apply(self.commits, &command, &mut records);
                 records.into_iter().for_each(|record| self.write(record));
                 self.record_content(waiter, &command);
-                Ok(answer)
+                Ok(reply)
             };
-            answers.push(Input::Proposed { to: from, waiter, purpose, outcome });
+            replies.push(Input::Proposed { to: from, waiter, purpose, outcome });
         }
         self.commits += 1;
         let changes = self.state.publish();
-        let slots = self.state.touched_slots();
-        std::iter::once(Input::Applied { changes, slots }).chain(answers).collect()
+        let slots = self.state.take_touched_slots();
+        std::iter::once(Input::Applied { changes, slots }).chain(replies).collect()
     }
 
     /// Loads the records from disk, after the log was replayed or the store was reopened.
@@ -117,7 +115,7 @@ impl Log {
         if was_ready && !changes.is_empty() {
             return Err(format!("the loaded state differs from the applied one: {changes:?}"));
         }
-        Ok((changes, self.state.touched_slots()))
+        Ok((changes, self.state.take_touched_slots()))
     }
 
     fn write(&mut self, Record { table, key, value }: Record) {
@@ -127,10 +125,9 @@ impl Log {
         }
     }
 
-    /// Records the new content of the config.
     fn record_content(&mut self, waiter: Waiter, command: &[u8]) {
         use crate::durable::command::Command;
-        let (data_id, now) = match Command::decode(command) {
+        let (data_id, content) = match Command::decode(command) {
             Ok(Command::Publish(publish)) => {
                 (publish.name.data_id, Some(publish.content.to_owned()))
             }
@@ -138,7 +135,7 @@ impl Log {
             other => panic!("an unexpected command: {other:?}"),
         };
         let truth = self.truth.entry(data_id.to_owned()).or_insert_with(|| vec![None]);
-        truth.push(now);
+        truth.push(content);
         self.applied.insert((waiter.conn, waiter.stream), truth.len() - 1);
     }
 
@@ -159,10 +156,10 @@ impl Log {
         conn: ConnKey,
         stream: u32,
         op: &Op,
-        read: &Decoded,
+        decoded: &Decoded,
     ) -> Result<(), String> {
         match op {
-            Op::ConfigPublish(data_id, _) | Op::ConfigRemove(data_id) if read.success() => {
+            Op::ConfigPublish(data_id, _) | Op::ConfigRemove(data_id) if decoded.success() => {
                 let Some(at) = self.applied.get(&(conn, stream)) else {
                     return Err(format!("{op:?} was answered but not applied"));
                 };
@@ -170,10 +167,12 @@ impl Log {
                 *floor = (*floor).max(*at);
             }
             Op::ConfigQuery(data_id, floor) => {
-                let Some(seen) = content(read) else { return Ok(()) };
+                let Some(seen) = content(decoded) else { return Ok(()) };
                 let truth = self.truth.get(data_id).map_or(&[None][..], Vec::as_slice);
-                let after =
-                    truth.iter().skip(*floor).any(|held| held.as_deref() == seen.as_deref());
+                let after = truth
+                    .iter()
+                    .skip(*floor)
+                    .any(|content_at| content_at.as_deref() == seen.as_deref());
                 if !after {
                     return Err(format!(
                         "a query of {data_id} shows {seen:?}, older than what was answered before \
@@ -188,8 +187,9 @@ impl Log {
 
     /// The dataIds of existing configs.
     pub fn names(&self) -> BTreeSet<String> {
-        let there = self.truth.iter().filter(|(_, held)| matches!(held.last(), Some(Some(_))));
-        there.map(|(data_id, _)| data_id.clone()).collect()
+        let existing =
+            self.truth.iter().filter(|(_, contents)| matches!(contents.last(), Some(Some(_))));
+        existing.map(|(data_id, _)| data_id.clone()).collect()
     }
 }
 
@@ -281,10 +281,10 @@ pub fn request(op: &Op) -> Option<Request<'static>> {
 }
 
 /// Handles a response. Returns the client's next requests.
-pub fn on_response(online: &mut Online, op: &Op, read: &Decoded) -> Vec<Op> {
+pub fn on_response(online: &mut Session, op: &Op, decoded: &Decoded) -> Vec<Op> {
     let state = &mut online.configs;
-    let absent = matches!(op, Op::ConfigQuery(..)) && content(read).is_some();
-    if !read.success() && !absent {
+    let absent = matches!(op, Op::ConfigQuery(..)) && content(decoded).is_some();
+    if !decoded.success() && !absent {
         // The request was rejected, so the client retries it.
         return match op {
             Op::ConfigListen(..) | Op::ConfigQuery(..) | Op::ConfigUnlisten(..) => vec![op.clone()],
@@ -294,7 +294,7 @@ pub fn on_response(online: &mut Online, op: &Op, read: &Decoded) -> Vec<Op> {
     match op {
         Op::ConfigListen(data_id, sent) => {
             state.configs.entry(data_id.clone()).or_insert_with(|| sent.clone());
-            let changed = read.json["changedConfigs"].as_array();
+            let changed = decoded.json["changedConfigs"].as_array();
             if changed.is_some_and(|changed| !changed.is_empty()) {
                 return vec![Op::ConfigQuery(data_id.clone(), 0)];
             }
@@ -302,7 +302,7 @@ pub fn on_response(online: &mut Online, op: &Op, read: &Decoded) -> Vec<Op> {
         Op::ConfigUnlisten(data_id) => _ = state.configs.remove(data_id),
         Op::ConfigQuery(data_id, _) => {
             if let Some(known) = state.configs.get_mut(data_id) {
-                *known = content(read).expect("checked above");
+                *known = content(decoded).expect("checked above");
                 return vec![Op::ConfigListen(data_id.clone(), known.clone())];
             }
         }
@@ -322,13 +322,13 @@ pub fn on_response(online: &mut Online, op: &Op, read: &Decoded) -> Vec<Op> {
 
 /// Handles a push of the config module. Returns the client's next requests, or `None` for a push of
 /// another module.
-pub fn on_push(online: &mut Online, read: &Decoded) -> Result<Option<Vec<Op>>, String> {
-    match read.kind {
+pub fn on_push(online: &mut Session, decoded: &Decoded) -> Result<Option<Vec<Op>>, String> {
+    match decoded.kind {
         "ConfigChangeNotifyRequest" => {
-            let data_id = read.text("dataId");
+            let data_id = decoded.text("dataId");
             let is_pending = online.calls.values().any(|op| {
-                matches!(op, Op::ConfigListen(about, _) | Op::ConfigUnlisten(about)
-                    if *about == data_id)
+                matches!(op, Op::ConfigListen(id, _) | Op::ConfigUnlisten(id)
+                    if *id == data_id)
             });
             match online.configs.configs.get(&data_id) {
                 Some(content) => Ok(Some(vec![Op::ConfigListen(data_id, content.clone())])),
@@ -339,10 +339,10 @@ pub fn on_push(online: &mut Online, read: &Decoded) -> Result<Option<Vec<Op>>, S
             }
         }
         "ConfigFuzzyWatchSyncRequest" => {
-            let pattern = read.text("groupKeyPattern");
+            let pattern = decoded.text("groupKeyPattern");
             let names = &mut online.configs.names;
             if let Some((_, known)) = names.iter_mut().find(|(key, _)| **key == pattern) {
-                for (name, is_added) in contexts(read) {
+                for (name, is_added) in contexts(decoded) {
                     if is_added {
                         known.insert(name)
                     } else {
@@ -353,8 +353,8 @@ pub fn on_push(online: &mut Online, read: &Decoded) -> Result<Option<Vec<Op>>, S
             Ok(Some(Vec::new()))
         }
         "ConfigFuzzyWatchChangeNotifyRequest" => {
-            let name = name(&read.text("groupKey"));
-            let is_added = read.json["changeType"] == "CONFIG_CHANGED";
+            let name = name(&decoded.text("groupKey"));
+            let is_added = decoded.json["changeType"] == "CONFIG_CHANGED";
             for (pattern, known) in &mut online.configs.names {
                 if matches_data_id(pattern, &name) {
                     if is_added {
@@ -391,7 +391,7 @@ pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
 }
 
 /// Compares what a client knows with the expected state.
-pub fn verify_client(online: &Online, log: &Log) -> Result<(), String> {
+pub fn verify_client(online: &Session, log: &Log) -> Result<(), String> {
     for (data_id, content) in &online.configs.configs {
         let expected = log.last(data_id);
         if content.as_deref() != expected {
@@ -426,21 +426,21 @@ pub fn message(input: &Input) -> Option<Message<'static>> {
 }
 
 /// The next request of a client about configs.
-pub fn next(online: &Online, number: u64, serial: &mut u16, random: &mut Random) -> Op {
-    let some = format!("c{}", random.below(4));
-    let own: Vec<_> = online.configs.configs.iter().collect();
+pub fn next(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
+    let data_id = format!("c{}", random.below(4));
+    let listened: Vec<_> = online.configs.configs.iter().collect();
     match random.below(100) {
         0..30 => {
             *serial += 1;
-            Op::ConfigPublish(some, format!("{number}\n{serial}"))
+            Op::ConfigPublish(data_id, format!("{number}\n{serial}"))
         }
-        30..38 => Op::ConfigRemove(some),
-        38..60 => Op::ConfigQuery(some, 0),
+        30..38 => Op::ConfigRemove(data_id),
+        38..60 => Op::ConfigQuery(data_id, 0),
         60..80 => {
-            let known = online.configs.configs.get(&some).cloned().flatten();
-            Op::ConfigListen(some, known)
+            let known = online.configs.configs.get(&data_id).cloned().flatten();
+            Op::ConfigListen(data_id, known)
         }
-        80..85 if !own.is_empty() => Op::ConfigUnlisten(random.pick(&own).0.clone()),
+        80..85 if !listened.is_empty() => Op::ConfigUnlisten(random.pick(&listened).0.clone()),
         85..90 => Op::ConfigCancel(random.pick(&PATTERNS)),
         _ => {
             let pattern = random.pick(&PATTERNS);

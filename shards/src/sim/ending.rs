@@ -41,14 +41,14 @@ impl World {
         for client in 0..self.clients.len() {
             let Some(online) = &self.clients[client] else { continue };
             let conn = online.conn;
-            let act = match self.random.below(100) {
+            let action = match self.random.below(100) {
                 _ if self.probe == Some(client) => continue,
                 _ if std::mem::replace(&mut first, false) => {
                     let instances = Vec::new();
                     Action::Call(Op::Batch(service.clone(), instances))
                 }
                 0..25 => Action::Call(Op::Unsubscribe(service.clone())),
-                25..40 => Action::Leave { politely: false },
+                25..40 => Action::Leave { is_graceful: false },
                 60..70 => {
                     let content = format!("last of {client}");
                     Action::Call(Op::ConfigPublish("c1".to_owned(), content))
@@ -57,7 +57,7 @@ impl World {
                 _ => continue,
             };
             let at_ms = start_ms + self.random.below(20);
-            self.clock.at(at_ms, Event::Perform(client, conn, act));
+            self.clock.at(at_ms, Event::Perform(client, conn, action));
         }
     }
 

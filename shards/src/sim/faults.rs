@@ -28,7 +28,7 @@ pub struct Faults {
     pub stall_ms_max: u64,
     /// Probability that a push is not acknowledged, and that it is rejected; maximum delay of an
     /// acknowledgement.
-    pub mute: u64,
+    pub no_ack: u64,
     pub nack: u64,
     pub ack_ms_max: u64,
     /// Share of requests that are about configs.
@@ -44,7 +44,6 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Draws the parameters of a run.
     pub fn draw(random: &mut Random) -> Self {
         let cores = random.pick(&[1, 2, 2, 3, 4, 8]);
         let mut settings = Settings::default();
@@ -78,7 +77,7 @@ impl Faults {
             turn_pushes: random.pick(&[1, 2, 7, 1_024]),
             stall_per_myriad: random.pick(&[0, 5, 50]),
             stall_ms_max: random.pick(&[20, 900, 4_000]),
-            mute: random.pick(&[0, 5, 40]),
+            no_ack: random.pick(&[0, 5, 40]),
             nack: random.pick(&[0, 5, 20]),
             ack_ms_max: random.pick(&[0, 30, 700]),
             unread_max: random.between(1, 8) as usize,
@@ -100,13 +99,13 @@ impl Faults {
             };
         }
         if random.percent(15) {
-            faults.crowd(random);
+            faults.use_many_clients(random);
         }
         faults
     }
 
     /// Many clients of few services, on few cores that send few pushes in a turn.
-    fn crowd(&mut self, random: &mut Random) {
+    fn use_many_clients(&mut self, random: &mut Random) {
         self.cores = random.between(1, 2) as u16;
         self.clients = random.between(16, 30);
         self.services = random.between(1, 2);
@@ -130,7 +129,7 @@ impl Faults {
     /// Ends all faults. Queue sizes and delays stay as they are.
     pub fn heal(&mut self) {
         self.stall_per_myriad = 0;
-        self.mute = 0;
+        self.no_ack = 0;
         self.nack = 0;
         self.ack_ms_max = self.ack_ms_max.min(30);
         self.log_rejects = 0;

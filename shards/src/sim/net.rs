@@ -15,7 +15,6 @@ pub struct ShardAddr {
     pub core: Core,
 }
 
-/// A message between cores.
 #[derive(Debug)]
 pub enum CoreMessage {
     CoreRequest(CoreRequest),
@@ -23,7 +22,6 @@ pub enum CoreMessage {
 }
 
 impl CoreMessage {
-    /// The message as the receiving shard takes it.
     pub fn message(self, from: Core) -> Message<'static> {
         match self {
             CoreMessage::CoreRequest(core_request) => Message::CoreRequest { from, core_request },
@@ -45,8 +43,7 @@ pub struct Net {
     cores: usize,
     /// Grouped by destination, then by source; two queues for each source.
     queues: Vec<Queue>,
-    /// Number of messages sent.
-    pub carried: u64,
+    pub messages_sent: u64,
 }
 
 #[derive(Debug, Default)]
@@ -61,21 +58,19 @@ impl Net {
         let limits = limits.unwrap_or(QueueLimits::for_cores(usize::from(map.cores)));
         let cores = usize::from(map.cores);
         let queues = (0..cores * cores * 2).map(|_| Queue::default()).collect();
-        Self { limits, cores, queues, carried: 0 }
+        Self { limits, cores, queues, messages_sent: 0 }
     }
 
-    /// The index of a shard.
-    fn number(&self, place: ShardAddr) -> usize {
-        usize::from(place.node) * self.cores + usize::from(place.core.0)
+    fn index(&self, addr: ShardAddr) -> usize {
+        usize::from(addr.node) * self.cores + usize::from(addr.core.0)
     }
 
-    /// The queues to a shard.
-    fn queues_to(&self, place: ShardAddr) -> &[Queue] {
-        &self.queues[self.number(place) * self.cores * 2..][..self.cores * 2]
+    fn queues_to(&self, addr: ShardAddr) -> &[Queue] {
+        &self.queues[self.index(addr) * self.cores * 2..][..self.cores * 2]
     }
 
     fn at(&self, from: ShardAddr, to: ShardAddr, requests: bool) -> usize {
-        (self.number(to) * self.cores + self.number(from)) * 2 + usize::from(requests)
+        (self.index(to) * self.cores + self.index(from)) * 2 + usize::from(requests)
     }
 
     /// Sends a message and returns its arrival time. An overflow is an error: the sender must only
@@ -84,22 +79,22 @@ impl Net {
         &mut self,
         from: ShardAddr,
         to: ShardAddr,
-        parcel: CoreMessage,
+        message: CoreMessage,
         arrives_ms: u64,
     ) -> Result<u64, String> {
-        let requests = matches!(parcel, CoreMessage::CoreRequest(_));
+        let requests = matches!(message, CoreMessage::CoreRequest(_));
         let capacity =
             if requests { self.limits.request_capacity() } else { self.limits.reply_capacity() };
         let at = self.at(from, to, requests);
-        let lane = &mut self.queues[at];
-        lane.changes += usize::from(parcel.is_change());
-        if lane.messages.len() >= capacity || lane.changes > self.limits.changes_max {
-            return Err(format!("the lane from {from:?} to {to:?} overflows with {parcel:?}"));
+        let queue = &mut self.queues[at];
+        queue.changes += usize::from(message.is_change());
+        if queue.messages.len() >= capacity || queue.changes > self.limits.changes_max {
+            return Err(format!("the lane from {from:?} to {to:?} overflows with {message:?}"));
         }
-        self.carried += 1;
-        lane.last_ms = lane.last_ms.max(arrives_ms);
-        lane.messages.push_back((lane.last_ms, parcel));
-        Ok(lane.last_ms)
+        self.messages_sent += 1;
+        queue.last_ms = queue.last_ms.max(arrives_ms);
+        queue.messages.push_back((queue.last_ms, message));
+        Ok(queue.last_ms)
     }
 
     /// How many changes fit into the queue to `to`.
@@ -123,7 +118,7 @@ impl Net {
         let chosen = random.below(count as u64) as usize;
         let mut queues = self.queues_to(to).iter().enumerate().filter(|(_, queue)| arrived(queue));
         let (at, _) = queues.nth(chosen)?;
-        let start = self.number(to) * self.cores * 2;
+        let start = self.index(to) * self.cores * 2;
         let queue = &mut self.queues[start + at];
         let (_, message) = queue.messages.pop_front()?;
         queue.changes -= usize::from(message.is_change());

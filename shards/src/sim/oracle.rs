@@ -1,9 +1,9 @@
 //! The checks at the end of a run.
 
 use crate::key::ServiceKey;
-use crate::sim::client::{Online, Op, matches};
+use crate::sim::client::{Op, Session, matches};
 use crate::sim::configs;
-use crate::sim::shadow::Truth;
+use crate::sim::shadow::ExpectedServices;
 use crate::sim::world::World;
 use std::collections::BTreeSet;
 
@@ -22,10 +22,7 @@ pub fn pending_work(world: &World) -> Option<String> {
         }
         let waiting = (counts.requests_in_flight, counts.requests_queued, counts.pushes_waiting);
         if waiting != (0, 0, 0) || server.shard.has_work() {
-            return Some(format!(
-                "{:?} has (asks, waiting, pushes) {waiting:?}",
-                server.place.core
-            ));
+            return Some(format!("{:?} has (asks, waiting, pushes) {waiting:?}", server.addr.core));
         }
     }
     None
@@ -34,7 +31,7 @@ pub fn pending_work(world: &World) -> Option<String> {
 /// Compares what all clients received with the expected state.
 pub fn verify(world: &World) -> Result<(), String> {
     let online = || world.clients.iter().flatten();
-    let truth = Truth::new(online().map(|online| &online.expected));
+    let truth = ExpectedServices::new(online().map(|online| &online.expected));
     for (number, client) in world.clients.iter().enumerate() {
         if let Some(client) = client {
             verify_client(client, &truth)
@@ -46,7 +43,7 @@ pub fn verify(world: &World) -> Result<(), String> {
     verify_counts(world, &truth)
 }
 
-fn verify_client(client: &Online, truth: &Truth) -> Result<(), String> {
+fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), String> {
     if let Some((_, op)) = client.calls.iter().next() {
         return Err(format!("{op:?} was never answered"));
     }
@@ -66,26 +63,26 @@ fn verify_client(client: &Online, truth: &Truth) -> Result<(), String> {
         }
     }
     for (pattern, known) in &client.known_names {
-        let there: BTreeSet<String> = truth
+        let expected_names: BTreeSet<String> = truth
             .published()
             .map(|service| service.text().to_owned())
             .filter(|name| matches(pattern, name))
             .collect();
-        if *known != there {
-            return Err(format!("knows {known:?} of {pattern}, but there is {there:?}"));
+        if *known != expected_names {
+            return Err(format!("knows {known:?} of {pattern}, but there is {expected_names:?}"));
         }
     }
     Ok(())
 }
 
-fn verify_probe(world: &World, truth: &Truth) -> Result<(), String> {
+fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     if let Some(op) = world.probes.front() {
         return Err(format!("{op:?} was never answered"));
     }
-    for (op, answer) in &world.probed {
+    for (op, response) in &world.probed {
         match op {
             Op::Query(service, clusters) => {
-                let list = answer.list().ok_or("a query response without a list")?;
+                let list = response.list().ok_or("a query response without a list")?;
                 let expected = truth.list(service, clusters);
                 if list.hosts != expected {
                     return Err(format!(
@@ -95,12 +92,20 @@ fn verify_probe(world: &World, truth: &Truth) -> Result<(), String> {
                 }
             }
             Op::List(namespace, group) => {
-                let here =
+                let is_in_group =
                     |name: &&ServiceKey| name.namespace() == *namespace && name.group() == *group;
-                let there: BTreeSet<String> =
-                    truth.published().filter(here).map(|name| name.service().to_owned()).collect();
-                if answer.names() != there || answer.json["count"] != there.len() {
-                    return Err(format!("{op:?} says {}, but there is {there:?}", answer.json));
+                let expected_names: BTreeSet<String> = truth
+                    .published()
+                    .filter(is_in_group)
+                    .map(|name| name.service().to_owned())
+                    .collect();
+                if response.names() != expected_names
+                    || response.json["count"] != expected_names.len()
+                {
+                    return Err(format!(
+                        "{op:?} says {}, but there is {expected_names:?}",
+                        response.json
+                    ));
                 }
             }
             _ => {}
@@ -110,10 +115,11 @@ fn verify_probe(world: &World, truth: &Truth) -> Result<(), String> {
 }
 
 /// Checks that the cores hold no more and no less than the connected clients need.
-fn verify_counts(world: &World, truth: &Truth) -> Result<(), String> {
+fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     let online = world.clients.iter().flatten().count();
     let all: Vec<_> = world.servers.iter().map(|server| server.shard.counts()).collect();
-    let sum = |of: fn(&crate::counts::ShardMetrics) -> usize| all.iter().map(of).sum::<usize>();
+    let sum =
+        |field: fn(&crate::counts::ShardMetrics) -> usize| all.iter().map(field).sum::<usize>();
     let interests = world.servers.iter().map(|server| server.shard.interests()).sum();
     let set_up = all.iter().map(|counts| counts.home.modules[0]).sum::<u64>() as usize;
     let published = truth.published().count();
@@ -127,9 +133,9 @@ fn verify_counts(world: &World, truth: &Truth) -> Result<(), String> {
         ("interests of home cores", interests, sum(|counts| counts.watched)),
         ("names listed", sum(|counts| counts.owner.names), published),
     ];
-    for (what, found, expected) in table {
+    for (label, found, expected) in table {
         if found != expected {
-            return Err(format!("{found} {what}, but there should be {expected}"));
+            return Err(format!("{found} {label}, but there should be {expected}"));
         }
     }
     Ok(())

@@ -1,6 +1,5 @@
 //! A pseudo-random generator (SplitMix64: small, and the same on every platform).
 
-/// A generator whose numbers depend on the seed only.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 
@@ -9,7 +8,6 @@ impl Random {
         Self(seed)
     }
 
-    /// The next 64 bits.
     pub fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.0;
@@ -33,7 +31,6 @@ impl Random {
         self.below(100) < percent
     }
 
-    /// A random element.
     pub fn pick<T: Clone>(&mut self, from: &[T]) -> T {
         from[self.below(from.len() as u64) as usize].clone()
     }

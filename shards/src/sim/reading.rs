@@ -12,11 +12,10 @@ pub struct List {
     pub revision: u64,
     /// `ip:port:cluster` of each instance.
     pub hosts: BTreeSet<String>,
-    /// Those of them that are unhealthy.
+    /// The unhealthy ones among `hosts`.
     pub unhealthy: BTreeSet<String>,
 }
 
-/// A decoded message.
 #[derive(Debug, Clone)]
 pub struct Decoded {
     pub kind: &'static str,
@@ -31,7 +30,6 @@ impl Decoded {
         Self { kind: body.kind, json }
     }
 
-    /// Whether the result code is success.
     pub fn success(&self) -> bool {
         self.json["resultCode"] == 200
     }
@@ -49,7 +47,6 @@ impl Decoded {
         self.json[member].as_str().unwrap_or_default().to_owned()
     }
 
-    /// The service list in the message.
     pub fn list(&self) -> Option<List> {
         let info = self.json.get("serviceInfo")?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();

@@ -66,7 +66,6 @@ pub enum Input {
 }
 
 impl Input {
-    /// The connection it belongs to.
     pub fn conn(&self) -> Option<ConnKey> {
         match self {
             Input::Started
@@ -83,7 +82,6 @@ impl Input {
         }
     }
 
-    /// The input as a message for the shard.
     pub fn message(&self) -> Message<'_> {
         if let Some(message) = configs::message(self) {
             return message;
@@ -132,7 +130,7 @@ impl Input {
 }
 
 pub struct Server {
-    pub place: ShardAddr,
+    pub addr: ShardAddr,
     pub shard: Shard,
     pub inbox: VecDeque<Input>,
     /// Time of its next turn.
@@ -147,14 +145,13 @@ pub struct Server {
 #[derive(Debug, Clone, Copy)]
 struct Slot {
     generation: u32,
-    /// The client in this slot.
     client: Option<usize>,
 }
 
 impl Server {
     pub fn new(core: Core, shard: Shard) -> Self {
         Self {
-            place: ShardAddr { node: 0, core },
+            addr: ShardAddr { node: 0, core },
             shard,
             inbox: VecDeque::new(),
             turn_ms: None,
@@ -174,7 +171,7 @@ impl Server {
         let slot = &mut self.slots[at];
         slot.generation += 1;
         slot.client = Some(client);
-        let home = Home(self.place.core);
+        let home = Home(self.addr.core);
         ConnKey { home, slot: at as u32, generation: slot.generation }
     }
 

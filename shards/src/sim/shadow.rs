@@ -41,16 +41,15 @@ impl Expected {
     }
 }
 
-/// The expected state of all services.
 #[derive(Debug, Default)]
-pub struct Truth {
+pub struct ExpectedServices {
     instances: BTreeMap<ServiceKey, Vec<Instance>>,
     /// One for each connection and service.
     pub publications: usize,
     pub subscriptions: usize,
 }
 
-impl Truth {
+impl ExpectedServices {
     /// The sum over all open connections.
     pub fn new<'a>(clients: impl Iterator<Item = &'a Expected>) -> Self {
         let mut truth = Self::default();
@@ -66,13 +65,13 @@ impl Truth {
 
     /// The list that a client with this cluster filter must see.
     pub fn list(&self, service: &ServiceKey, clusters: &str) -> BTreeSet<String> {
-        let wanted = |instance: &&Instance| {
+        let is_listed = |instance: &&Instance| {
             instance.enabled
                 && (clusters.is_empty()
                     || clusters.split(',').any(|cluster| cluster == instance.cluster))
         };
         let instances = self.instances.get(service).into_iter().flatten();
-        instances.filter(wanted).map(Instance::text).collect()
+        instances.filter(is_listed).map(Instance::text).collect()
     }
 
     /// Services with a publisher, even if it publishes no instances.

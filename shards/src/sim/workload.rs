@@ -1,7 +1,7 @@
 //! The random actions of clients.
 
 use crate::key::ServiceKey;
-use crate::sim::client::{Instance, Online, Op};
+use crate::sim::client::{Instance, Op, Session};
 use crate::sim::configs;
 use crate::sim::random::Random;
 
@@ -15,7 +15,6 @@ const FILTERS: [&str; 4] = ["", "", "east", "west,DEFAULT"];
 /// Patterns of the clients' fuzzy watches.
 pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*", "dev>>*>>s3"];
 
-/// One action of a client.
 #[derive(Debug)]
 pub enum Action {
     Call(Op),
@@ -23,9 +22,9 @@ pub enum Action {
     Reading(bool),
     /// Does nothing for so many milliseconds.
     Freeze(u64),
-    /// Disconnects. `politely`: the server still receives everything sent before.
+    /// Disconnects. `is_graceful`: the server still receives everything sent before.
     Leave {
-        politely: bool,
+        is_graceful: bool,
     },
 }
 
@@ -40,7 +39,7 @@ pub fn services(count: u64) -> Vec<ServiceKey> {
 
 /// The next action of a client with a setup.
 pub fn next(
-    online: &Online,
+    online: &Session,
     number: u64,
     ports: &mut u16,
     services: &[ServiceKey],
@@ -57,9 +56,11 @@ pub fn next(
             let count = random.below(4);
             Op::Batch(service, (0..count).map(|_| instance(number, ports, random)).collect())
         }
-        32..44 => Op::Deregister(pick_of(online.expected.published.keys(), service, random)),
+        32..44 => Op::Deregister(pick_service(online.expected.published.keys(), service, random)),
         44..58 => Op::Subscribe(service, random.pick(&FILTERS)),
-        58..66 => Op::Unsubscribe(pick_of(online.expected.subscriptions.keys(), service, random)),
+        58..66 => {
+            Op::Unsubscribe(pick_service(online.expected.subscriptions.keys(), service, random))
+        }
         66..74 => Op::Query(service, random.pick(&FILTERS)),
         74..76 => {
             let (namespace, group) = random.pick(&SPACES);
@@ -69,20 +70,20 @@ pub fn next(
         82..84 => Op::Cancel(random.pick(&PATTERNS)),
         84..90 => return Action::Reading(!online.reads),
         90..93 => return Action::Freeze(random.pick(&[500, 3_000, 30_000])),
-        93..98 => return Action::Leave { politely: random.percent(50) },
+        93..98 => return Action::Leave { is_graceful: random.percent(50) },
         _ => Op::Health,
     };
     Action::Call(op)
 }
 
-fn watch(online: &Online, random: &mut Random) -> Op {
+fn watch(online: &Session, random: &mut Random) -> Op {
     let pattern = random.pick(&PATTERNS);
     let known = online.known_names.get(pattern).filter(|_| random.percent(50));
     Op::Watch(pattern, known.map(|known| known.iter().cloned().collect()))
 }
 
-/// Mostly one of the client's own services.
-fn pick_of<'a>(
+/// Usually one of the client's own services, otherwise `other`.
+fn pick_service<'a>(
     own: impl Iterator<Item = &'a ServiceKey>,
     other: ServiceKey,
     random: &mut Random,

@@ -5,7 +5,7 @@ use crate::message::body::Body;
 use crate::message::effect::{Effect, Effects};
 use crate::settings::PlantedBug;
 use crate::shard::{DrainLimits, Shard};
-use crate::sim::client::{Online, Op, Wire};
+use crate::sim::client::{Op, ServerMessage, Session};
 use crate::sim::clock::Clock;
 use crate::sim::configs::{Log, Proposal};
 use crate::sim::faults::Faults;
@@ -29,9 +29,7 @@ const REST_MS_MAX: u64 = 240_000;
 
 #[derive(Debug)]
 pub enum Event {
-    /// A core has a turn.
     Turn(Core),
-    /// An input arrives at a core.
     Arrive(Core, Input),
     /// A client performs its next random action.
     Act(usize),
@@ -42,13 +40,13 @@ pub enum Event {
     /// A frozen or non-reading client continues.
     Thaw(usize, ConnKey),
     /// A message arrives at a client.
-    Deliver(usize, ConnKey, Wire),
+    Deliver(usize, ConnKey, ServerMessage),
     /// The log applies a batch.
     Commit,
     /// The log was replayed, or the store was reopened.
     Load,
     /// A delayed response is sent.
-    Late(ConnKey, u32, Box<Decoded>),
+    DelayedReply(ConnKey, u32, Box<Decoded>),
 }
 
 /// A simulated node with its clients.
@@ -59,7 +57,7 @@ pub struct World {
     pub net: Net,
     pub log: Log,
     pub servers: Vec<Server>,
-    pub clients: Vec<Option<Online>>,
+    pub clients: Vec<Option<Session>>,
     pub services: Vec<ServiceKey>,
     /// The queries of the probe, with their responses.
     pub probed: Vec<(Op, Decoded)>,
@@ -158,11 +156,10 @@ impl World {
         oracle::verify_stopped(self)
     }
 
-    /// The counters of the run.
     pub fn summary(&self) -> Summary {
         let mut summary = Summary {
             calls: self.calls,
-            crossings: self.net.carried,
+            crossings: self.net.messages_sent,
             stalls: self.stalls,
             blocked_changes: self.blocked,
             commits: self.log.commits,
@@ -178,7 +175,7 @@ impl World {
             summary.held += home.configs.notifications.coalesced;
             summary.unready += home.configs.unready;
             summary.detections += home.detections;
-            summary.refused += home.rejections.queue_full;
+            summary.rejected += home.rejections.queue_full;
             summary.closes += home.closes.ejected + home.closes.never_set_up;
             summary.closes += home.closes.too_slow + home.closes.starting;
         }
@@ -208,14 +205,14 @@ impl World {
                 Ok(())
             }
             Event::Act(client) => {
-                self.act(client);
+                self.step_client(client);
                 Ok(())
             }
-            Event::Perform(client, conn, act) => {
-                match act {
+            Event::Perform(client, conn, action) => {
+                match action {
                     _ if self.online(client, conn).is_none() => {}
                     Action::Call(op) => self.call(client, op),
-                    act => self.perform(client, act),
+                    action => self.perform(client, action),
                 }
                 Ok(())
             }
@@ -232,8 +229,8 @@ impl World {
             Event::Deliver(client, conn, wire) => self.deliver(client, conn, wire),
             Event::Commit => self.commit(),
             Event::Load => self.load(),
-            Event::Late(conn, stream, read) => {
-                self.send_to_client(conn, Wire::Reply(stream, *read));
+            Event::DelayedReply(conn, stream, decoded) => {
+                self.send_to_client(conn, ServerMessage::Reply(stream, *decoded));
                 Ok(())
             }
         }
@@ -280,14 +277,14 @@ impl World {
             self.servers[at].shard.tick(now, &mut effects);
             self.apply_effects(core, &mut effects)?;
         }
-        let from = self.servers[at].place;
-        let place = |core| ShardAddr { node: 0, core: Core(core) };
+        let from = self.servers[at].addr;
+        let addr = |core| ShardAddr { node: 0, core: Core(core) };
         let changes: Vec<_> = (0..self.faults.cores)
-            .map(|to| if to == core.0 { 0 } else { self.net.change_capacity(from, place(to)) })
+            .map(|to| if to == core.0 { 0 } else { self.net.change_capacity(from, addr(to)) })
             .collect();
         self.blocked += u64::from(changes.iter().enumerate().any(|(to, n)| to != at && *n == 0));
-        let room = DrainLimits { changes: &changes, pushes: self.faults.turn_pushes };
-        self.servers[at].shard.drain(now, room, &mut effects);
+        let limits = DrainLimits { changes: &changes, pushes: self.faults.turn_pushes };
+        self.servers[at].shard.drain(now, limits, &mut effects);
         self.apply_effects(core, &mut effects)?;
         self.schedule_turn(core);
         Ok(())
@@ -305,7 +302,7 @@ impl World {
         }
         let busy = !server.inbox.is_empty() || server.shard.has_work();
         let next =
-            [busy.then_some(now_ms), server.shard.next_wake(), self.net.next_ms(server.place)];
+            [busy.then_some(now_ms), server.shard.next_wake(), self.net.next_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
             self.wake(core, next_ms.max(now_ms + 1));
         }
@@ -319,12 +316,12 @@ impl World {
         if outside_first && self.take_input(core, effects) {
             return true;
         }
-        let place = self.servers[at].place;
-        let Some((from, parcel)) = self.net.take(place, now.tick_ms, &mut self.random) else {
+        let addr = self.servers[at].addr;
+        let Some((from, message)) = self.net.take(addr, now.tick_ms, &mut self.random) else {
             return !outside_first && self.take_input(core, effects);
         };
-        self.log(|_| format!("{core:?} takes {parcel:?}"));
-        self.servers[at].shard.handle(now, parcel.message(from.core), effects);
+        self.log(|_| format!("{core:?} takes {message:?}"));
+        self.servers[at].shard.handle(now, message.message(from.core), effects);
         true
     }
 
@@ -358,12 +355,12 @@ impl World {
                 }
                 Effect::Reply { conn, stream, body, delay_ms } => {
                     self.client_of(conn, &body)?;
-                    let read = Box::new(Decoded::new(&body));
+                    let decoded = Box::new(Decoded::new(&body));
                     if delay_ms == 0 {
-                        self.send_to_client(conn, Wire::Reply(stream, *read));
+                        self.send_to_client(conn, ServerMessage::Reply(stream, *decoded));
                     } else {
                         let at_ms = self.clock.now_ms + u64::from(delay_ms);
-                        self.clock.at(at_ms, Event::Late(conn, stream, read));
+                        self.clock.at(at_ms, Event::DelayedReply(conn, stream, decoded));
                     }
                 }
                 Effect::Push { conn, body } => {
@@ -371,7 +368,7 @@ impl World {
                     if self.stopped.is_some() && body.kind != "ConnectResetRequest" {
                         return Err(format!("{} after the node began to stop", body.kind));
                     }
-                    self.send_to_client(conn, Wire::Push(Decoded::new(&body)));
+                    self.send_to_client(conn, ServerMessage::Push(Decoded::new(&body)));
                 }
                 Effect::ApiReply { .. }
                 | Effect::Datagram { .. }
@@ -382,9 +379,9 @@ impl World {
                 }
                 Effect::Close { conn, reason } => {
                     self.log(|_| format!("{core:?} closes {conn:?}: {reason:?}"));
-                    self.send_to_client(conn, Wire::Lost);
-                    let gone_ms = self.clock.now_ms + self.random.below(50);
-                    self.clock.at(gone_ms, Event::Arrive(core, Input::Disconnected { conn }));
+                    self.send_to_client(conn, ServerMessage::Lost);
+                    let closed_ms = self.clock.now_ms + self.random.below(50);
+                    self.clock.at(closed_ms, Event::Arrive(core, Input::Disconnected { conn }));
                 }
             }
         }
@@ -428,10 +425,10 @@ impl World {
         Ok(())
     }
 
-    fn send_to_core(&mut self, from: Core, to: Core, parcel: CoreMessage) -> Result<(), String> {
+    fn send_to_core(&mut self, from: Core, to: Core, message: CoreMessage) -> Result<(), String> {
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.queue_ms_max);
-        let place = |core| ShardAddr { node: 0, core };
-        let arrives_ms = self.net.send(place(from), place(to), parcel, arrives_ms)?;
+        let addr = |core| ShardAddr { node: 0, core };
+        let arrives_ms = self.net.send(addr(from), addr(to), message, arrives_ms)?;
         self.wake(to, arrives_ms);
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::config::md5::Md5;
 use crate::config::rules::ConfigSettings;
 use crate::config::table::Tables;
 use crate::durable::applies::Apply;
-use crate::durable::batch::Builder;
+use crate::durable::batch::BatchBuilder;
 use crate::durable::command::Command;
 use crate::limits::{APPLY_TEXT_BYTES_MAX, BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
 use crate::message::config::{BatchAction, BatchItem, BatchRequest};
@@ -30,7 +30,6 @@ fn too_large(text: String) -> CallError {
     CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
 }
 
-/// The command to propose.
 pub fn command(
     batch: &BatchRequest,
     tables: &Tables,
@@ -57,13 +56,13 @@ pub fn command(
              and of revision"
         )));
     }
-    let (mut builder, mut names) = (Builder::default(), BTreeSet::new());
+    let (mut builder, mut names) = (BatchBuilder::default(), BTreeSet::new());
     for item in &batch.items {
         let added = match names.insert(item.name()) {
             true => add(&mut builder, item, tables, rules, caller),
             false => Err(CallError::invalid("it occurs twice in the batch")),
         };
-        added.map_err(|refused| item.annotate(refused))?;
+        added.map_err(|error| item.annotate(error))?;
     }
     let command = builder.finish(&batch.namespace, &batch.source, apply);
     match command.len() {
@@ -75,7 +74,7 @@ pub fn command(
 }
 
 fn add(
-    builder: &mut Builder,
+    builder: &mut BatchBuilder,
     item: &BatchItem,
     tables: &Tables,
     rules: &ConfigSettings,

@@ -26,7 +26,6 @@ use crate::validate::replicated::{
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance;
 
-/// What [`accept`] needs besides the call.
 #[derive(Debug)]
 pub struct CallContext<'a> {
     pub rules: &'a NamingSettings,
@@ -35,10 +34,7 @@ pub struct CallContext<'a> {
     pub ids: &'a mut IdGenerator,
 }
 
-/// Checks a call and makes the request for the owner core.
-///
-/// # Errors
-/// Nacos' error.
+/// Validates a call and builds the request for the owner core. Errors are those of Nacos.
 pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, CallError> {
     let rules = context.rules;
     match call {
@@ -50,8 +46,8 @@ pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, 
                 let (host, _) = checked_host(&service, instance, context)?;
                 return Ok(register_persistent(service, &host, Purpose::Http));
             }
-            let (host, beats) = checked_host(&service, instance, context)?;
-            Ok(CheckedCall::Register { service, host, timeouts: beats })
+            let (host, timeouts) = checked_host(&service, instance, context)?;
+            Ok(CheckedCall::Register { service, host, timeouts })
         }
         Call::Deregister { name, address, ephemeral } => {
             let (service, address) = checked_address(&name, address, rules)?;
@@ -83,23 +79,14 @@ pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, 
 /// Calls about a whole service, several instances, or names.
 fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
     match call {
-        Call::EditMany { name, instances: places, mut edit, mode } => {
+        Call::EditMany { name, instances, mut edit, mode } => {
             edit.weight = edit.weight.map(weight).transpose()?;
             check(&Params { metadata: edit.metadata.as_ref(), ..name.params() }, rules)?;
-            Ok(CheckedCall::EditMany {
-                service: name.required_key()?,
-                instances: places,
-                edit,
-                mode,
-            })
+            Ok(CheckedCall::EditMany { service: name.required_key()?, instances, edit, mode })
         }
-        Call::InstanceRefs { name, addresses: wanted, ephemeral } => {
+        Call::InstanceRefs { name, addresses, ephemeral } => {
             check(&name.params(), rules)?;
-            Ok(CheckedCall::InstanceRefs {
-                service: name.required_key()?,
-                addresses: wanted,
-                ephemeral,
-            })
+            Ok(CheckedCall::InstanceRefs { service: name.required_key()?, addresses, ephemeral })
         }
         Call::SetHealth { name, mut address, healthy } => {
             address.cluster = cluster_or_default(&address.cluster).to_owned();
@@ -138,9 +125,9 @@ fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall
         }
         Call::Change { name, settings } => {
             let (service, settings) = checked_settings(&name, settings, rules)?;
-            let texts = settings_draft(&settings);
+            let draft = settings_draft(&settings);
             let change =
-                NamingChange::Update { service: ServiceRef::from_key(&service), settings: texts };
+                NamingChange::Update { service: ServiceRef::from_key(&service), settings: draft };
             let approved = Approved::new(change, Purpose::Http);
             Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
         }
@@ -195,9 +182,6 @@ impl Name {
 }
 
 /// The key of an unchecked name, for calls that do not become a [`CheckedCall`].
-///
-/// # Errors
-/// Those of every call that names a service.
 pub fn key_of(name: &Name, param_check: bool) -> Result<ServiceKey, CallError> {
     if param_check {
         check(&name.params(), &NamingSettings::default())?;
@@ -247,12 +231,12 @@ const WEIGHT_MAX: f64 = 10_000.0;
 /// Smaller weights above 0 are raised to this.
 const WEIGHT_MIN: f64 = 0.01;
 
-fn weight(given: f64) -> Result<f64, CallError> {
-    if !(0.0..=WEIGHT_MAX).contains(&given) {
+fn weight(value: f64) -> Result<f64, CallError> {
+    if !(0.0..=WEIGHT_MAX).contains(&value) {
         let text = "instance format invalid: The weights range from 0.0 to 10000.0";
         return Err(CallError::new(ErrorKind::Invalid, Code::WeightError, text));
     }
-    Ok(if given > 0.0 && given < WEIGHT_MIN { WEIGHT_MIN } else { given })
+    Ok(if value > 0.0 && value < WEIGHT_MIN { WEIGHT_MIN } else { value })
 }
 
 /// Checks a registration, and makes the instance as it is stored.
@@ -262,11 +246,12 @@ fn checked_host(
     context: &mut CallContext<'_>,
 ) -> Result<(Host, HeartbeatTimes), CallError> {
     instance.weight = weight(instance.weight)?;
-    let beats = HeartbeatTimes::from_metadata(&instance.metadata);
+    let timeouts = HeartbeatTimes::from_metadata(&instance.metadata);
     let cluster = cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).to_owned();
-    check::registration(beats, &cluster).map_err(|error| CallError::invalid(error.to_string()))?;
+    check::registration(timeouts, &cluster)
+        .map_err(|error| CallError::invalid(error.to_string()))?;
     instance.cluster_name = Some(cluster.into());
-    Ok((Host::new(&instance, service, context.ids, context.now), beats))
+    Ok((Host::new(&instance, service, context.ids, context.now), timeouts))
 }
 
 fn checked_address(
@@ -284,8 +269,8 @@ fn checked_address(
     let service = name.required_key()?;
     let port =
         i32::try_from(address.port).map_err(|_| CallError::param(check::BAD_PORT.to_owned()))?;
-    let place = InstanceAddr { ip: address.ip.into(), port, cluster: address.cluster.into() };
-    Ok((service, place))
+    let checked = InstanceAddr { ip: address.ip.into(), port, cluster: address.cluster.into() };
+    Ok((service, checked))
 }
 
 fn checked_edit(
@@ -326,7 +311,7 @@ fn checked_settings(
 }
 
 /// Whether a client with this agent accepts datagrams (`http-api.md` 3.5): its software is listed
-/// here, and its version is not older.
+/// here, in at least the listed version.
 pub fn accepts_datagrams(agent: &str) -> bool {
     const CLIENTS: [(&str, [u32; 3]); 6] = [
         ("Nacos-Java-Client:v", [0, 1, 0]),
@@ -336,10 +321,10 @@ pub fn accepts_datagrams(agent: &str) -> bool {
         ("Nacos-Go-Client:v", [0, 1, 0]),
         ("Nacos-CSharp-Client:v", [0, 9, 0]),
     ];
-    let known = CLIENTS
-        .iter()
-        .find_map(|(prefix, least)| agent.strip_prefix(prefix).map(|version| (version, least)));
-    known.is_some_and(|(version, least)| parse_version(version) >= *least)
+    let client = CLIENTS.iter().find_map(|(prefix, min_version)| {
+        agent.strip_prefix(prefix).map(|version| (version, min_version))
+    });
+    client.is_some_and(|(version, min_version)| parse_version(version) >= *min_version)
 }
 
 /// The first three numbers of a version; a missing or non-numeric part is 0.

@@ -70,7 +70,7 @@ enum Writer {
 }
 
 impl Writer {
-    /// The limits of its command. Fails if it may not write this config.
+    /// The limits for the writer's command. Fails if it may not write this config.
     fn limits(
         self,
         name: ConfigName<'_>,
@@ -98,7 +98,7 @@ pub struct ValidationError {
     pub text: Cow<'static, str>,
 }
 
-/// The place in Nacos that reports the error; it determines the error code.
+/// Where Nacos reports the error, which determines the error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
     /// The parameter check of all requests.
@@ -106,7 +106,7 @@ pub enum ErrorClass {
     /// The handler of the request.
     Invalid,
     /// An IllegalArgumentException thrown by the handler.
-    Thrown,
+    Exception,
 }
 
 impl From<ValidationError> for GrpcRejection {
@@ -115,7 +115,7 @@ impl From<ValidationError> for GrpcRejection {
         let (code, message) = match class {
             ErrorClass::Param => (Code::InvalidParam, format!("Param check invalid:{text}").into()),
             ErrorClass::Invalid => (Code::InvalidParam, text),
-            ErrorClass::Thrown => (Code::ServerError, text),
+            ErrorClass::Exception => (Code::ServerError, text),
         };
         Self { typed: true, result_code: RESULT_FAIL, error_code: code.number(), message }
     }
@@ -292,7 +292,7 @@ pub fn user_config(
     tables: &Tables,
 ) -> Result<(), ValidationError> {
     let ConfigName { data_id, group, .. } = name;
-    let stored = name.fits().then(|| tables.get(name)).flatten();
+    let stored = name.is_valid().then(|| tables.get(name)).flatten();
     if ConfigClass::new(group, data_id, tags).is_user()
         && stored.is_none_or(|entry| entry.class().is_user())
     {
@@ -326,7 +326,6 @@ fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Call
     Command::Remove(remove).encode()
 }
 
-/// Validates a `ConfigQueryRequest`.
 pub fn query<'a>(
     request: &'a ConfigQueryRequest<'_>,
     rules: &ConfigSettings,
@@ -360,7 +359,6 @@ pub fn poll_name<'a>(
     checked_name(parts, rules)
 }
 
-/// Validates one context of a `ConfigBatchListenRequest`.
 pub fn context<'a>(
     context: &'a ListenContext<'_>,
     rules: &ConfigSettings,
@@ -377,7 +375,6 @@ pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcRejection> {
     Ok(tag)
 }
 
-/// Validates a `ConfigFuzzyWatchRequest`.
 pub fn fuzzy(
     request: &ConfigFuzzyWatchRequest<'_>,
     rules: &ConfigSettings,
@@ -385,7 +382,7 @@ pub fn fuzzy(
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     let pattern = (text.len() <= FUZZY_PATTERN_BYTES_MAX).then(|| Pattern::parse(text)).flatten();
     let Some(pattern) = pattern else {
-        return Err(invalid(format!("Param 'groupKeyPattern' is illegal: {}", shortened(text))));
+        return Err(invalid(format!("Param 'groupKeyPattern' is illegal: {}", truncated(text))));
     };
     if rules.param_check && !pattern.namespace().contains('*') {
         check_params(&Params { namespace: Some(pattern.namespace()), ..Params::default() })?;
@@ -401,14 +398,14 @@ pub fn fuzzy(
         }
         Some("CANCEL_WATCH") => Ok(FuzzyOp::Cancel(text.into())),
         other => {
-            let text = format!("unknown watch type: {}", shortened(other.unwrap_or("null")));
+            let text = format!("unknown watch type: {}", truncated(other.unwrap_or("null")));
             Err(exception(text))
         }
     }
 }
 
-/// Limits the client's text that an error message repeats.
-pub(super) fn shortened(text: &str) -> &str {
+/// Truncates client input that is quoted in an error message.
+pub(super) fn truncated(text: &str) -> &str {
     const CHARS_MAX: usize = 128;
     text.char_indices().nth(CHARS_MAX).map_or(text, |(end, _)| &text[..end])
 }
@@ -425,7 +422,7 @@ fn checked_name<'a>(
     let name = ConfigName { data_id: data_id.unwrap_or(""), group: group.unwrap_or(""), namespace };
     // Such names only get here while the parameter check is off.
     let text = "a part of the name is over 65535 bytes, or has a NUL";
-    if name.fits() { Ok(name) } else { Err(invalid(text)) }
+    if name.is_valid() { Ok(name) } else { Err(invalid(text)) }
 }
 
 fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
@@ -488,7 +485,7 @@ fn invalid(text: impl Into<Cow<'static, str>>) -> ValidationError {
 }
 
 fn exception(text: String) -> ValidationError {
-    ValidationError { class: ErrorClass::Thrown, text: text.into() }
+    ValidationError { class: ErrorClass::Exception, text: text.into() }
 }
 
 /// Whether the client sent no tenant, so that its notifications omit it.

@@ -6,28 +6,23 @@ use crate::limits::GRAY_EXPRESSION_BYTES_MAX;
 use crate::message::config::NamedGray;
 use crate::message::result::{CallError, ErrorKind};
 use crate::naming::check::is_longer;
-use crate::validate::config::{is_legal, shortened};
+use crate::validate::config::{is_legal, truncated};
 use nacre_proto::code::Code;
 
 /// The size of the column `gray_name` in Nacos, in UTF-16 units.
 const NAME_UNITS_MAX: usize = 128;
 
 /// Validates the parameter `grayName`.
-///
-/// # Errors
-/// The name is empty, too long, or has an illegal character.
 pub fn name(name: &str) -> Result<&str, CallError> {
     if name.is_empty() || !is_legal(name) || is_longer(name, NAME_UNITS_MAX) {
         return Err(CallError::invalid(format!(
             "invalid grayName '{}': expected up to {NAME_UNITS_MAX} letters, digits and _ - . :",
-            shortened(name)
+            truncated(name)
         )));
     }
     Ok(name)
 }
 
-/// Validates a release.
-///
 /// # Errors
 /// The name is invalid, the type or version of the rule is unknown, its expression is invalid, or
 /// the name or the priority is reserved for another type.
@@ -37,14 +32,14 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
         let text = format!(
             "unknown grayType '{}' with grayVersion '{}': expected tagv2 1.0.0, tagv2 1.1.0, beta \
              1.0.0 or tag 1.0.0",
-            shortened(&gray.rule_type),
-            shortened(&gray.version)
+            truncated(&gray.rule_type),
+            truncated(&gray.version)
         );
         return Err(CallError::new(ErrorKind::Invalid, Code::GrayRuleVersionInvalid, text));
     };
     check_reserved(name, kind, gray.priority)?;
     let invalid = |reason: String| {
-        let text = format!("invalid gray rule '{}': {reason}", shortened(&gray.expression));
+        let text = format!("invalid gray rule '{}': {reason}", truncated(&gray.expression));
         CallError::new(ErrorKind::Invalid, Code::GrayRuleFormatInvalid, text)
     };
     if gray.expression.len() > GRAY_EXPRESSION_BYTES_MAX {
@@ -59,12 +54,12 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
 
 /// The releases that `betaIps` and `tag` create have fixed names and the two highest priorities.
 fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallError> {
-    for (owner, rule_type, has_its_name) in [
+    for (owner, rule_type, has_reserved_name) in [
         (RuleKind::Beta, "beta", name == BETA),
         (RuleKind::Tag, "tag", name.starts_with(TAG_PREFIX)),
     ] {
         let reserved = match kind == owner {
-            false if has_its_name => format!("grayName '{name}'"),
+            false if has_reserved_name => format!("grayName '{name}'"),
             false if priority == owner.priority() => format!("grayPriority {priority}"),
             _ => continue,
         };

@@ -24,7 +24,6 @@ pub struct ReadParams<'a> {
     pub client_ip: &'a str,
 }
 
-/// The result of a read.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReadResult {
     Formal(Arc<Entry>),
@@ -45,7 +44,6 @@ impl ReadResult {
         }
     }
 
-    /// The gray variant, if the result is one.
     pub fn gray(&self) -> Option<&Gray> {
         match self {
             ReadResult::Gray(entry, at) => entry.grays.get(*at),
@@ -63,9 +61,9 @@ pub fn find(
     rules: &ConfigSettings,
     params: &ReadParams<'_>,
 ) -> Result<ReadResult, CallError> {
-    let given = |part: Part<'_>| part.is_some_and(|part| !is_blank(part));
-    let requested = params.tag.filter(|_| given(params.tag));
-    let label = params.auto_tag.filter(|_| given(params.auto_tag));
+    let is_present = |part: Part<'_>| part.is_some_and(|part| !is_blank(part));
+    let requested = params.tag.filter(|_| is_present(params.tag));
+    let label = params.auto_tag.filter(|_| is_present(params.auto_tag));
     validate::config::tag(requested)?;
     let Some(entry) = entry(tables, rules, params.parts)? else {
         return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::Nothing });
@@ -81,16 +79,13 @@ pub fn find(
 }
 
 /// Reads one config with all its variants.
-///
-/// # Errors
-/// As [`find`].
 pub fn entry(
     tables: &Tables,
     rules: &ConfigSettings,
     parts: [Part<'_>; 3],
 ) -> Result<Option<Arc<Entry>>, CallError> {
     let name = validate::config::http_name(parts, rules)?;
-    serving(tables)?;
+    check_ready(tables)?;
     Ok(tables.get(name))
 }
 
@@ -99,7 +94,7 @@ pub fn entry(
 ///
 /// # Errors
 /// 503 until then.
-pub fn serving(tables: &Tables) -> Result<(), CallError> {
+pub fn check_ready(tables: &Tables) -> Result<(), CallError> {
     match tables.is_ready() {
         true => Ok(()),
         false => Err(CallError::busy("server is STARTING now, please try again later!")),
@@ -107,12 +102,12 @@ pub fn serving(tables: &Tables) -> Result<(), CallError> {
 }
 
 /// Maps an error from the replicated state to the kind of error that Nacos reports.
-pub fn to_call_error(refused: crate::durable::answer::Refused) -> CallError {
-    let reason = match refused.code {
+pub fn to_call_error(rejection: crate::durable::answer::CommandRejection) -> CallError {
+    let reason = match rejection.code {
         Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist => ErrorKind::Invalid,
         Code::NamespaceNotExist => ErrorKind::NotFound,
         // A conflict, and all other exceptions of Nacos' storage.
         _ => ErrorKind::Failed,
     };
-    CallError::new(reason, refused.code, refused.text)
+    CallError::new(reason, rejection.code, rejection.text)
 }

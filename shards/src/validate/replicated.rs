@@ -1,5 +1,5 @@
-//! Calls that change replicated state: their commands for the Raft log, and what the owner core
-//! checks before.
+//! Calls that change replicated state: their commands for the Raft log, and the preconditions that
+//! the owner core checks.
 
 use crate::codec::Writer;
 use crate::durable::command::Command;
@@ -28,16 +28,16 @@ impl Approved {
 }
 
 /// Estimated bytes of an instance without its metadata.
-const FORM_BYTES: usize = 128;
+const ENCODED_INSTANCE_BYTES: usize = 128;
 
 /// A persistent registration, which the owner core has to approve.
 pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -> CheckedCall {
-    let mut form = Writer::with_capacity(FORM_BYTES);
-    host.encode(&mut form);
-    let form = form.finish();
+    let mut encoded = Writer::with_capacity(ENCODED_INSTANCE_BYTES);
+    host.encode(&mut encoded);
+    let encoded = encoded.finish();
     let change = NamingChange::Register {
         service: ServiceRef::from_key(&service),
-        instance: EncodedInstance(&form),
+        instance: EncodedInstance(&encoded),
     };
     let approved = Approved::new(change, purpose);
     CheckedCall::Approve { service, check: Precondition::Persistent, approved }

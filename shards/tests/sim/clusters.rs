@@ -1,6 +1,6 @@
 //! The simulation of whole clusters, over many seeds. See `src/sim/cluster.rs`.
 
-use crate::number;
+use crate::env_number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::cluster::{Summary, run};
 
@@ -11,10 +11,10 @@ const SEEDS: u64 = 300;
 const BUG_SEEDS: u64 = 300;
 
 /// Runs half of the seeds; two tests share the machine's cores.
-fn half(which: u64) {
-    let seeds = number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
+fn run_half(offset: u64) {
+    let seeds = env_number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
-    for seed in (which..seeds).step_by(2) {
+    for seed in (offset..seeds).step_by(2) {
         match run(seed, None, false) {
             Ok(summary) => total += summary,
             Err(failure) => panic!("{failure}"),
@@ -22,7 +22,7 @@ fn half(which: u64) {
     }
     println!("{total:?}");
     if seeds >= SEEDS {
-        let idle = [
+        let uncovered = [
             total.crashes < 50,
             total.stops == 0,
             total.redirects == 0,
@@ -36,26 +36,26 @@ fn half(which: u64) {
             total.switches == 0,
             total.lists < 1_000,
             total.registrations < 500,
-            total.beats < 500,
+            total.heartbeats < 500,
             // Only about one seed in a hundred reaches this case.
-            seeds >= 1_000 && total.spared == 0,
+            seeds >= 1_000 && total.deferred_services == 0,
         ];
-        assert!(!idle.contains(&true), "these runs prove little: {total:?}");
+        assert!(!uncovered.contains(&true), "these runs prove little: {total:?}");
     }
 }
 
 #[test]
 fn even_seeds() {
-    half(0);
+    run_half(0);
 }
 
 #[test]
 fn odd_seeds() {
-    half(1);
+    run_half(1);
 }
 
 #[test]
-fn the_same_seed_is_the_same_run() {
+fn runs_are_deterministic() {
     for seed in 0..5 {
         let first = run(seed, None, false).expect("seeds of the other tests");
         assert_eq!(first, run(seed, None, false).expect("the same"), "seed {seed}");
@@ -66,7 +66,7 @@ fn the_same_seed_is_the_same_run() {
 /// clusters::replay -- --nocapture`.
 #[test]
 fn replay() {
-    let Some(seed) = number("NACRE_SIM_SEED") else { return };
+    let Some(seed) = env_number("NACRE_SIM_SEED") else { return };
     let bug = std::env::var("NACRE_SIM_BUG").ok();
     let bug = bug.map(|name| {
         let mut all = PlantedBug::ALL.into_iter();

@@ -1,6 +1,6 @@
 //! The simulation, over many seeds. See `src/sim.rs`.
 
-use crate::number;
+use crate::env_number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::{self, Summary};
 
@@ -11,10 +11,10 @@ const SEEDS: u64 = 1_000;
 const BUG_SEEDS: u64 = 1_000;
 
 /// Runs a quarter of the seeds; four tests share the machine's cores.
-fn quarter(which: u64) {
-    let seeds = number("NACRE_SIM_SEEDS").unwrap_or(SEEDS);
+fn run_quarter(offset: u64) {
+    let seeds = env_number("NACRE_SIM_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
-    for seed in (which..seeds).step_by(4) {
+    for seed in (offset..seeds).step_by(4) {
         match sim::run(seed, None, false) {
             Ok(summary) => total += summary,
             Err(failure) => panic!("{failure}"),
@@ -22,9 +22,9 @@ fn quarter(which: u64) {
     }
     println!("{total:?}");
     if seeds >= SEEDS {
-        let idle = [
+        let uncovered = [
             total.calls < 50_000,
-            total.refused == 0,
+            total.rejected == 0,
             total.pushes < 5_000,
             total.fuzzy_pushes == 0,
             total.failed_pushes == 0,
@@ -39,32 +39,32 @@ fn quarter(which: u64) {
             total.held == 0,
             total.unready == 0,
         ];
-        assert!(!idle.contains(&true), "these runs prove little: {total:?}");
+        assert!(!uncovered.contains(&true), "these runs prove little: {total:?}");
     }
 }
 
 #[test]
 fn seeds_0_mod_4() {
-    quarter(0);
+    run_quarter(0);
 }
 
 #[test]
 fn seeds_1_mod_4() {
-    quarter(1);
+    run_quarter(1);
 }
 
 #[test]
 fn seeds_2_mod_4() {
-    quarter(2);
+    run_quarter(2);
 }
 
 #[test]
 fn seeds_3_mod_4() {
-    quarter(3);
+    run_quarter(3);
 }
 
 #[test]
-fn the_same_seed_is_the_same_run() {
+fn runs_are_deterministic() {
     for seed in 0..10 {
         let first = sim::run(seed, None, false).expect("seeds of the other tests");
         let second = sim::run(seed, None, false).expect("seeds of the other tests");
@@ -76,7 +76,7 @@ fn the_same_seed_is_the_same_run() {
 /// nodes::replay -- --nocapture`.
 #[test]
 fn replay() {
-    let Some(seed) = number("NACRE_SIM_SEED") else { return };
+    let Some(seed) = env_number("NACRE_SIM_SEED") else { return };
     let bug = std::env::var("NACRE_SIM_BUG").ok();
     let bug = bug.map(|name| {
         let all = PlantedBug::ALL.into_iter();

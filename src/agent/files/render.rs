@@ -33,7 +33,7 @@ pub fn inputs(context: &Context, file: &File) -> Values {
     context.store.values(file.configs.iter().map(|it| &it.1), file.services.iter().map(|it| &it.1))
 }
 
-/// The least reliable source of those values.
+/// The least reliable source among the file's inputs.
 pub fn source(context: &Context, file: &File) -> Source {
     let configs = file.configs.iter().map(|(_, key)| store::source(&context.store.configs[key]));
     let services = file.services.iter().map(|(_, key)| store::source(&context.store.services[key]));
@@ -76,7 +76,7 @@ pub async fn content(
     };
     let result = atomic::unblock(move || Ok(template.render(&inputs))).await?;
     if result.as_ref().is_err_and(|error| error.is_limit) {
-        context.report.limit(Limit::Template);
+        context.report.count_limit(Limit::Template);
     }
     let output = result?;
     if output.trim_ascii().is_empty() && !file.allows_empty {

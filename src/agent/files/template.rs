@@ -128,10 +128,10 @@ impl TemplateError {
         while let Some(inner) = error.source().and_then(|it| it.downcast_ref::<Error>()) {
             error = inner;
         }
-        let own = error.source().and_then(|it| it.downcast_ref::<InputError>());
+        let input_error = error.source().and_then(|it| it.downcast_ref::<InputError>());
         let code = error.template_source().zip(error.range()).and_then(|(all, at)| all.get(at));
-        let reason = match (error.kind(), error.detail(), own) {
-            (.., Some(own)) => own.to_string(),
+        let reason = match (error.kind(), error.detail(), input_error) {
+            (.., Some(input_error)) => input_error.to_string(),
             (ErrorKind::OutOfFuel, ..) => format!("more than {TEMPLATE_FUEL} instructions"),
             (ErrorKind::WriteFailure, ..) => {
                 format!("the output exceeds {TEMPLATE_BYTES_MAX} bytes")

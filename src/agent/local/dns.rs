@@ -62,7 +62,7 @@ fn respond(context: &Context, message: &[u8], is_tcp: bool) -> Option<Vec<u8>> {
         _ if query.opcode() != OPCODE::StandardQuery => Err(RCODE::NotImplemented),
         [question] => {
             response.questions.push(question.clone());
-            answer(context, &question.qname, question.qtype, &mut response)
+            add_records(context, &question.qname, question.qtype, &mut response)
         }
         _ => Err(RCODE::FormatError),
     };
@@ -82,17 +82,17 @@ fn respond(context: &Context, message: &[u8], is_tcp: bool) -> Option<Vec<u8>> {
             continue;
         }
         if !response.has_flags(PacketFlag::TRUNCATION) {
-            context.report.limit(Limit::DnsResponseBytes);
+            context.report.count_limit(Limit::DnsResponseBytes);
             response.set_flags(PacketFlag::TRUNCATION);
         }
         response.answers.truncate(response.answers.len() * usize::from(bytes_max) / bytes.len());
     }
 }
 
-fn answer<'a>(
+fn add_records<'a>(
     context: &Context,
     name: &Name<'a>,
-    kind: QTYPE,
+    qtype: QTYPE,
     response: &mut Packet<'a>,
 ) -> Result<(), RCODE> {
     let zone = &context.settings.local.dns_zone;
@@ -105,7 +105,7 @@ fn answer<'a>(
         labels => (labels, false),
     };
     if let Some(ip) = parse_address(labels) {
-        response.answers.extend(Some(address_record(name, ip)).filter(|it| it.match_qtype(kind)));
+        response.answers.extend(Some(address_record(name, ip)).filter(|it| it.match_qtype(qtype)));
         return Ok(());
     }
     let key = find_service(context, labels)?;
@@ -118,7 +118,7 @@ fn answer<'a>(
     for instance in instances.into_iter().take(RECORDS_MAX) {
         let ip = instance.ip.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let new_ip = ip.filter(|ip| seen.insert(*ip));
-        if kind == QTYPE::TYPE(TYPE::SRV) {
+        if qtype == QTYPE::TYPE(TYPE::SRV) {
             let target = ip.map_or(instance.ip.clone(), |ip| address_name(ip, zone));
             let Ok(target) = Name::new(&target).map(Name::into_owned) else { continue };
             response.additional_records.extend(new_ip.map(|ip| address_record(&target, ip)));
@@ -127,7 +127,7 @@ fn answer<'a>(
             response.answers.push(ResourceRecord::new(name.clone(), CLASS::IN, TTL_SECONDS, data));
         } else if !is_srv_only {
             let record = new_ip.map(|ip| address_record(name, ip));
-            response.answers.extend(record.filter(|it| it.match_qtype(kind)));
+            response.answers.extend(record.filter(|it| it.match_qtype(qtype)));
         }
     }
     Ok(())
@@ -146,12 +146,12 @@ fn find_service<'a>(context: &'a Context, labels: &[&str]) -> Result<&'a Key, RC
             |it: u8| if it.is_ascii_alphanumeric() { it.to_ascii_lowercase() } else { b'-' };
         name.bytes().take(LABEL_BYTES_MAX).map(convert)
     }
-    let mut found = context.settings.local.services.iter().filter(|key| {
+    let mut candidates = context.settings.local.services.iter().filter(|key| {
         label(&key.name).eq(label(service))
             && label(&key.group).eq(label(group))
             && context.settings.connection.namespace.eq_ignore_ascii_case(namespace)
     });
-    match (found.next(), found.next()) {
+    match (candidates.next(), candidates.next()) {
         (Some(key), None) => Ok(key),
         (Some(_), Some(_)) => Err(RCODE::ServerFailure),
         // The service may exist, so the response must not be NXDOMAIN.

@@ -39,20 +39,24 @@ fn versions(context: &Context) -> Versions {
 /// The version of each key that a client has last read. Dapr does not read again after a
 /// reconnect, so a new subscription reports what has changed since, or is unread since the start.
 #[derive(Default)]
-pub struct Keys(RefCell<Versions>);
+pub struct LastReadVersions(RefCell<Versions>);
 
 struct Session<'a> {
     context: &'a Context,
-    last_read: &'a Keys,
+    last_read: &'a LastReadVersions,
     /// Channel names, each with a flag for whether it is a pattern.
     subscriptions: BTreeSet<(bool, String)>,
     /// The versions that subscribers on this connection were notified of.
     notified: Versions,
 }
 
-pub async fn serve(context: Rc<Context>, keys: Rc<Keys>, mut stream: TcpStream) -> io::Result<()> {
+pub async fn serve(
+    context: Rc<Context>,
+    last_read: Rc<LastReadVersions>,
+    mut stream: TcpStream,
+) -> io::Result<()> {
     let (subscriptions, notified) = (BTreeSet::new(), versions(&context));
-    let mut session = Session { context: &context, last_read: &keys, subscriptions, notified };
+    let mut session = Session { context: &context, last_read: &last_read, subscriptions, notified };
     let mut changes = context.store.changes.subscribe();
     let (mut buffer, mut length) = ([0; REDIS_COMMAND_BYTES_MAX], 0);
     loop {
@@ -80,7 +84,7 @@ pub async fn serve(context: Rc<Context>, keys: Rc<Keys>, mut stream: TcpStream) 
                 _ = changes.changed() => session.notifications(),
             },
             Ok(None) => {
-                context.report.limit(Limit::RedisCommandBytes);
+                context.report.count_limit(Limit::RedisCommandBytes);
                 return send(&mut stream, &[error("ERR Protocol error: command too long")]).await;
             }
             _ => return send(&mut stream, &[error("ERR Protocol error: expected an array")]).await,
@@ -150,7 +154,11 @@ impl Session<'_> {
             ("SELECT", [database]) if database == "0" => ok(),
             ("SELECT", _) => error("ERR DB index is out of range"),
             ("AUTH", _) => error("ERR the agent has no password; remove redisPassword"),
-            ("CLIENT", [what, ..]) if is(what, "SETNAME") || is(what, "SETINFO") => ok(),
+            ("CLIENT", [subcommand, ..])
+                if is(subcommand, "SETNAME") || is(subcommand, "SETINFO") =>
+            {
+                ok()
+            }
             ("CONFIG", [set, key, _]) if is(set, "SET") && is(key, "notify-keyspace-events") => {
                 ok()
             }
@@ -211,7 +219,7 @@ impl Session<'_> {
 
     fn subscribe(&mut self, command: &str, names: &[String]) -> Vec<Frame> {
         if self.subscriptions.len() + names.len() > REDIS_SUBSCRIPTIONS_MAX {
-            self.context.report.limit(Limit::RedisSubscriptions);
+            self.context.report.count_limit(Limit::RedisSubscriptions);
             return vec![error("ERR too many subscriptions on this connection")];
         }
         let (mut frames, last_read) = (Vec::new(), self.last_read.0.borrow());

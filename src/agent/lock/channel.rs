@@ -48,17 +48,17 @@ pub struct Sender(UnixStream);
 impl Sender {
     /// Also returns the watchdog's end.
     pub fn new(deadline: Duration) -> io::Result<(Self, OwnedFd)> {
-        let ((own, peer), stdin) = (UnixStream::pair()?, io::stdin());
+        let ((local, peer), stdin) = (UnixStream::pair()?, io::stdin());
         let (files, mut space) = ([stdin.as_fd()], [MaybeUninit::uninit(); CONTROL_BYTES]);
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&files));
         let message = Message::Deadline(deadline).encode();
-        sendmsg(&own, &[IoSlice::new(&message)], &mut control, SendFlags::empty())?;
-        own.set_nonblocking(true)?;
-        Ok((Self(own), peer.into()))
+        sendmsg(&local, &[IoSlice::new(&message)], &mut control, SendFlags::empty())?;
+        local.set_nonblocking(true)?;
+        Ok((Self(local), peer.into()))
     }
 
-    /// Drops the message if the watchdog does not read. It then has an earlier deadline.
+    /// Drops the message if the watchdog is not reading; it then keeps its earlier deadline.
     pub fn send(&self, message: Message) {
         let _ = (&self.0).write_all(&message.encode());
     }

@@ -18,31 +18,33 @@ pub struct Descendants {
 impl Descendants {
     /// Makes this process the parent of its orphaned descendants, so that none can escape.
     pub fn adopt() -> io::Result<Self> {
-        let own = process::getpid();
+        let self_pid = process::getpid();
         // The `/proc` of another PID namespace would name unrelated processes.
-        let listed = fs::read_link("/proc/self").unwrap_or_default();
-        if listed.as_os_str() != &*own.as_raw_nonzero().to_string() || clock::now().is_zero() {
+        let proc_pid = fs::read_link("/proc/self").unwrap_or_default();
+        if proc_pid.as_os_str() != &*self_pid.as_raw_nonzero().to_string() || clock::now().is_zero()
+        {
             return Err(io::Error::other("/proc is not mounted for this PID namespace"));
         }
-        process::set_child_subreaper(Some(own))?;
-        Ok(Self { inherited: children()?.remove(&own).unwrap_or_default() })
+        process::set_child_subreaper(Some(self_pid))?;
+        Ok(Self { inherited: children()?.remove(&self_pid).unwrap_or_default() })
     }
 
     /// May miss a process that is being forked, but is empty only if there is no descendant: each
     /// has an ancestor that is a child of this process, and children stay listed until reaped.
     fn list(&self) -> io::Result<Vec<Pid>> {
         let mut children = children()?;
-        let mut found = children.remove(&process::getpid()).unwrap_or_default();
-        found.retain(|pid| !self.inherited.contains(pid));
+        let mut pids = children.remove(&process::getpid()).unwrap_or_default();
+        pids.retain(|pid| !self.inherited.contains(pid));
         let mut next = 0;
-        while let Some(pid) = found.get(next) {
-            found.extend(children.remove(pid).unwrap_or_default());
+        while let Some(pid) = pids.get(next) {
+            pids.extend(children.remove(pid).unwrap_or_default());
             next += 1;
         }
-        Ok(found)
+        Ok(pids)
     }
 
-    /// Sends SIGTERM, and SIGKILL from `deadline` on. Returns when another task has reaped all.
+    /// Sends SIGTERM, then SIGKILL after `deadline`. Returns once another task has reaped all
+    /// descendants.
     pub async fn stop(&self, deadline: Duration) {
         // A stopped process handles SIGTERM only after SIGCONT.
         let mut signals = &[Signal::TERM, Signal::CONT][..];

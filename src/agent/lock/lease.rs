@@ -121,7 +121,7 @@ impl Lock {
                     }
                     // Waiting has used up part of the lease. Repeating the call renews it.
                     if std::mem::replace(&mut was_granted, true) {
-                        self.fail("the server responds too slowly for this --lease");
+                        self.report_error("the server responds too slowly for this --lease");
                     }
                 }
                 Ok(_) if end.is_some() => {
@@ -134,7 +134,7 @@ impl Lock {
                         self.is_in_doubt.set(was_in_doubt);
                         return Err(rejection);
                     }
-                    self.fail(error);
+                    self.report_error(error);
                     sleep(backoff.next_delay()).await;
                 }
             }
@@ -157,7 +157,7 @@ impl Lock {
         }
     }
 
-    fn fail(&self, error: impl std::fmt::Display) {
+    fn report_error(&self, error: impl std::fmt::Display) {
         self.report.fail(Component::Server, &self.name, error);
     }
 
@@ -187,7 +187,7 @@ impl Lock {
                 }
                 Err(CallError::Status(NOT_FOUND, _)) => return,
                 Err(error) => {
-                    self.fail(error);
+                    self.report_error(error);
                     sleep(backoff.next_delay().min(interval)).await;
                 }
             }
@@ -203,7 +203,7 @@ impl Lock {
             let connection = self.client.connection().await;
             match self.call(&connection, RELEASE, &request, Duration::ZERO).await {
                 Ok(()) => return,
-                Err(error) => self.fail(error),
+                Err(error) => self.report_error(error),
             }
             sleep(backoff.next_delay()).await;
         }

@@ -16,7 +16,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The variables with credentials, which commands and the child do not inherit.
 pub const SECRET_VARIABLES: [&str; 2] = ["NACRE_PASSWORD", "NACRE_TOKEN"];
 
-pub struct Connection {
+pub struct ConnectionSettings {
     pub servers: Vec<Server>,
     pub login: Login,
     pub timeout: Duration,
@@ -69,7 +69,7 @@ pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-impl Connection {
+impl ConnectionSettings {
     pub fn new(options: &ConnectionOptions, namespace: Option<&str>) -> Result<Self, String> {
         let addresses = list::words_or_all(options.server.as_deref().unwrap_or("127.0.0.1"));
         let servers = addresses.map(|address| server(address, options));

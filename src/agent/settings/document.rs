@@ -37,7 +37,7 @@ fn key_at(node: &Node, location: &Location) -> Option<String> {
     }
 }
 
-/// The library's texts refer to Rust's types, the parser's events and its own API.
+/// Rewords the library's messages, which refer to Rust types, parser events and its own API.
 fn reason(error: &Error) -> String {
     let expected = match error {
         Error::Unexpected { expected: "sequence start", .. } => "a list, such as [a, b]",

@@ -312,7 +312,7 @@ fn servers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>,
 }
 
 impl Options {
-    /// Completes the flags with the settings file.
+    /// Fills the options that no flag has set from the settings file.
     pub(super) fn merge(&mut self, file: Self) {
         macro_rules! fill {
             ($to:ident: $($field:ident)*) => {

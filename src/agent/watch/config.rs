@@ -1,8 +1,8 @@
 //! Watches a config, without moving back to the content of a node that is behind.
 //!
-//! A server accepts a watch with another `cached_md5` than its own only after it has confirmed that
-//! it is current. The agent always sends one, because a file may be newer than anything that the
-//! agent knows. If the server rejects the watch, a query provides unconfirmed content instead.
+//! A server accepts a watch whose `cached_md5` differs from its own only after confirming that it
+//! is up to date. The agent always sends one, because a file may be newer than the agent's state.
+//! If the server rejects the watch, a query provides unconfirmed content instead.
 
 use super::Watch;
 use crate::client::Connection;
@@ -29,7 +29,7 @@ pub(super) async fn maintain(watch: Watch) {
     let read = async |mut responses: Responses| -> Result<(), CallError> {
         loop {
             let WatchConfigResponse { absent, content, r#type, md5 } = responses.next().await?;
-            watch.succeed();
+            watch.mark_live();
             let config = (!absent).then_some(Config { content, r#type, md5 });
             context.store.update(slot, config, Source::Confirmed);
         }

@@ -79,14 +79,14 @@ impl Group {
         });
         names.retain(|name| !self.members.borrow().contains_key(name));
         if names.len() > self.capacity() {
-            self.watch.context.report.limit(Limit::Watches);
+            self.watch.context.report.count_limit(Limit::Watches);
             return self.watch.fail(format!(
                 "the group has too many services: an agent watches at most {WATCHES_MAX} configs \
                  and services"
             ));
         }
         names.into_iter().for_each(|name| self.add(name, None));
-        self.watch.succeed();
+        self.watch.mark_live();
         if !self.is_complete.replace(true) {
             self.publish();
         }

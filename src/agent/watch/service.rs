@@ -45,7 +45,7 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
                 response = next?;
             }
             retained_until.set(None);
-            watch.succeed();
+            watch.mark_live();
             loop {
                 let instances = store::instances(response.instances);
                 context.store.update(&slot, instances, Source::Confirmed);

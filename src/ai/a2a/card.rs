@@ -1,8 +1,8 @@
-//! Agent cards of A2A 0.x and 1.0. A card is completed so that clients of either form can read it;
-//! no member that its publisher gave is changed.
+//! Agent cards of A2A 0.x and 1.0. Missing members are filled in so that clients of either form can
+//! read a card; the publisher's members are never changed.
 
 use super::security;
-use crate::document::Shape::{self, Flag, List, Object, Text};
+use crate::document::JsonType::{self, Bool, List, Object, Str};
 use crate::document::{self, fill, items, items_mut, text};
 use crate::{Context, Error, Result, work};
 use serde::{Deserialize, Serialize};
@@ -14,49 +14,49 @@ const DEFAULT_VERSION: &str = "0.3.0";
 
 const DEFAULT_BYTES_MAX: usize = 255;
 
-const INTERFACES: Shape = List(&Object(&[
-    ("url", Text),
-    ("transport", Text),
-    ("protocolBinding", Text),
-    ("protocolVersion", Text),
-    ("tenant", Text),
+const INTERFACES: JsonType = List(&Object(&[
+    ("url", Str),
+    ("transport", Str),
+    ("protocolBinding", Str),
+    ("protocolVersion", Str),
+    ("tenant", Str),
 ]));
-const SKILL: Shape = Object(&[
-    ("id", Text),
-    ("name", Text),
-    ("description", Text),
-    ("tags", Shape::TEXTS),
-    ("examples", Shape::TEXTS),
-    ("inputModes", Shape::TEXTS),
-    ("outputModes", Shape::TEXTS),
+const SKILL: JsonType = Object(&[
+    ("id", Str),
+    ("name", Str),
+    ("description", Str),
+    ("tags", JsonType::STRINGS),
+    ("examples", JsonType::STRINGS),
+    ("inputModes", JsonType::STRINGS),
+    ("outputModes", JsonType::STRINGS),
 ]);
-const CAPABILITIES: Shape = Object(&[
-    ("streaming", Flag),
-    ("pushNotifications", Flag),
-    ("stateTransitionHistory", Flag),
-    ("extendedAgentCard", Flag),
-    ("extensions", Shape::OBJECTS),
+const CAPABILITIES: JsonType = Object(&[
+    ("streaming", Bool),
+    ("pushNotifications", Bool),
+    ("stateTransitionHistory", Bool),
+    ("extendedAgentCard", Bool),
+    ("extensions", JsonType::OBJECTS),
 ]);
-const CARD: Shape = Object(&[
-    ("name", Text),
-    ("version", Text),
-    ("description", Text),
-    ("protocolVersion", Text),
-    ("url", Text),
-    ("preferredTransport", Text),
-    ("iconUrl", Text),
-    ("documentationUrl", Text),
-    ("supportsAuthenticatedExtendedCard", Flag),
+const CARD: JsonType = Object(&[
+    ("name", Str),
+    ("version", Str),
+    ("description", Str),
+    ("protocolVersion", Str),
+    ("url", Str),
+    ("preferredTransport", Str),
+    ("iconUrl", Str),
+    ("documentationUrl", Str),
+    ("supportsAuthenticatedExtendedCard", Bool),
     ("supportedInterfaces", INTERFACES),
     ("additionalInterfaces", INTERFACES),
     ("capabilities", CAPABILITIES),
     ("skills", List(&SKILL)),
-    ("provider", Object(&[("organization", Text), ("url", Text)])),
-    ("securitySchemes", Shape::OBJECT),
-    ("security", Shape::OBJECTS),
-    ("signatures", Shape::OBJECTS),
-    ("defaultInputModes", Shape::TEXTS),
-    ("defaultOutputModes", Shape::TEXTS),
+    ("provider", Object(&[("organization", Str), ("url", Str)])),
+    ("securitySchemes", JsonType::OBJECT),
+    ("security", JsonType::OBJECTS),
+    ("signatures", JsonType::OBJECTS),
+    ("defaultInputModes", JsonType::STRINGS),
+    ("defaultOutputModes", JsonType::STRINGS),
 ]);
 
 /// Where the addresses of a served card come from.
@@ -93,7 +93,7 @@ impl Content {
         let version = text(&card["version"]).ok_or_else(|| Error::missing("agentCard.version"))?;
         check_name(name)?;
         document::check_version(version)?;
-        if cx.param("agentName").is_some_and(|given| given != name) {
+        if cx.param("agentName").is_some_and(|param| param != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
         }
         // Completing a card multiplies its interfaces and security schemes.

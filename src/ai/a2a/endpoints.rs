@@ -1,7 +1,7 @@
 //! Live endpoints of an agent's version: ephemeral instances, described by their metadata.
 
 use super::{card, layout};
-use crate::document::Shape::{self, Flag, List, Object, Text};
+use crate::document::JsonType::{self, Bool, List, Object, Str};
 use crate::document::{self, compact, items, text};
 use crate::store::{Instance, Service};
 use crate::{Context, Error, Result, work};
@@ -17,15 +17,15 @@ const INSTANCE_BYTES: usize = 4_096;
 pub const ADDRESS_MEMBERS: [&str; 5] =
     ["url", "preferredTransport", "protocolVersion", "supportedInterfaces", "additionalInterfaces"];
 
-const ENDPOINT: Shape = Object(&[
-    ("version", Text),
-    ("transport", Text),
-    ("path", Text),
-    ("protocol", Text),
-    ("query", Text),
-    ("protocolVersion", Text),
-    ("tenant", Text),
-    ("supportTls", Flag),
+const ENDPOINT: JsonType = Object(&[
+    ("version", Str),
+    ("transport", Str),
+    ("path", Str),
+    ("protocol", Str),
+    ("query", Str),
+    ("protocolVersion", Str),
+    ("tenant", Str),
+    ("supportTls", Bool),
 ]);
 
 fn metadata_key(member: &str) -> String {
@@ -38,7 +38,7 @@ fn service(cx: &Context, name: &str, version: &str) -> Service {
 }
 
 /// The service of an endpoint. As in Nacos, the card need not exist yet.
-fn service_of(cx: &Context, endpoint: &Value) -> Result<Service> {
+fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     let name = cx.required("agentName")?;
     let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;
     card::check_name(name)?;
@@ -59,10 +59,10 @@ fn instance(endpoint: &Value) -> Result<Instance> {
 }
 
 /// Replaces or removes this connection's endpoints of one version.
-pub async fn single(cx: &Context) -> Result<Value> {
+pub async fn handle_single(cx: &Context) -> Result<Value> {
     let endpoint =
         ENDPOINT.read(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
-    let (service, kind) = (service_of(cx, &endpoint)?, cx.required("type")?);
+    let (service, kind) = (endpoint_service(cx, &endpoint)?, cx.required("type")?);
     match kind {
         "registerEndpoint" => cx.register_endpoints(&service, vec![instance(&endpoint)?]).await?,
         "deregisterEndpoint" => cx.deregister_endpoints(&service).await?,
@@ -76,7 +76,7 @@ pub async fn single(cx: &Context) -> Result<Value> {
 }
 
 /// Replaces this connection's endpoints of one version.
-pub async fn batch(cx: &Context) -> Result<Value> {
+pub async fn handle_batch(cx: &Context) -> Result<Value> {
     let endpoints = List(&ENDPOINT).read(cx, "endpoints").await?.unwrap_or_default();
     let endpoints = items(&endpoints);
     let first = endpoints.first().ok_or_else(|| Error::missing("endpoints"))?;
@@ -88,7 +88,7 @@ pub async fn batch(cx: &Context) -> Result<Value> {
         return Err(Error::invalid("all endpoints of a batch must have the same version"));
     }
     let instances = endpoints.iter().map(instance).collect::<Result<_>>()?;
-    cx.register_endpoints(&service_of(cx, first)?, instances).await?;
+    cx.register_endpoints(&endpoint_service(cx, first)?, instances).await?;
     Ok(json!({"type": "batchRegisterEndpoint"}))
 }
 

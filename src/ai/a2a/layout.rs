@@ -3,7 +3,7 @@
 use super::card::{Content, Registration};
 use crate::document::{self, date, items, parse_date, text};
 use crate::record::{Record, Version};
-use crate::store::{File, Key, Store};
+use crate::store::{ConfigFile, Key, Store};
 use crate::{Error, Result};
 use nacre_shards::config::layout::DATA_ID_BYTES_MAX;
 use serde_json::{Value, json};
@@ -35,16 +35,16 @@ pub fn card_key(name: &str, version: &str) -> Key {
     Key::new(CARD_GROUP, format!("{}-{version}", encode(name)))
 }
 
-fn file(record: &Record, key: Key, content: &Value) -> File {
+fn file(record: &Record, key: Key, content: &Value) -> ConfigFile {
     let tags = format!("nacos.internal.config={}", key.group);
-    File { tags, app_name: record.name.clone(), ..File::json(key, content.to_string()) }
+    ConfigFile { tags, app_name: record.name.clone(), ..ConfigFile::json(key, content.to_string()) }
 }
 
-pub fn card_file(record: &Record, version: &Version, content: &Content) -> File {
+pub fn card_file(record: &Record, version: &Version, content: &Content) -> ConfigFile {
     file(record, card_key(&record.name, &version.version), &content.clone().into_json())
 }
 
-pub fn index_file(record: &Record, latest: &Content) -> File {
+pub fn index_file(record: &Record, latest: &Content) -> ConfigFile {
     file(record, index_key(&record.name), &summary(record, latest))
 }
 

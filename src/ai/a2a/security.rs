@@ -59,7 +59,6 @@ fn scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Value])> {
     schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
 }
 
-/// Completes the requirements of a card or a skill.
 fn complete_requirements(owner: &mut Value) {
     let to_old = |requirement: &Value| -> Value { scopes(requirement).collect() };
     let to_new = |requirement: &Value| {

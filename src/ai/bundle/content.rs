@@ -22,7 +22,6 @@ const MAIN_BYTES_MAX: usize = 1024 * 1024;
 
 const DESCRIPTION_CHARS_MAX: usize = 2_048;
 
-/// The stored content of a version.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Bundle {
     pub name: String,
@@ -142,10 +141,10 @@ pub fn manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
     T::manifest(&decode_text(T::MAIN_FILE, bytes)?, files)
 }
 
-/// What a version's entry in the record holds, so that indexes and 304 responses need no content.
+/// The part of a version that its record stores, so that indexes and 304 responses need no content.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Summary {
+pub struct VersionSummary {
     pub description: String,
     pub files: Vec<String>,
     /// SHA-256 of the registry archive, which covers all files.
@@ -154,7 +153,7 @@ pub struct Summary {
     pub main_digest: String,
 }
 
-impl Summary {
+impl VersionSummary {
     pub fn from_version(version: &Version) -> Result<Self> {
         Self::deserialize(&version.extra).map_err(|error| {
             Error::internal(format!(
@@ -164,7 +163,6 @@ impl Summary {
         })
     }
 
-    /// Stores the summary in `version`.
     pub fn write(&self, version: &mut Version) {
         if let Value::Object(members) = json!(self) {
             version.extra.extend(members);
@@ -187,7 +185,7 @@ pub fn pack(prefix: &str, files: &Files, method: CompressionMethod) -> Result<Ve
 #[derive(Debug)]
 pub struct Package {
     pub bundle: Bundle,
-    pub summary: Summary,
+    pub summary: VersionSummary,
     pub versions: Vec<String>,
     pub tags: Vec<String>,
 }
@@ -213,7 +211,7 @@ impl Package {
             let message = format!("{name} has {} files; the limit is {FILES_MAX}", files.len());
             return Err(Error::invalid(message));
         }
-        let summary = Summary {
+        let summary = VersionSummary {
             description: description.clone(),
             files: files.keys().cloned().collect(),
             digest: sha256_hex(&registry_archive(&files)?),
@@ -242,7 +240,7 @@ mod tests {
     fn the_fixture_round_trips() {
         let fixture: Value = serde_json::from_str(include_str!("../testdata/bundle.json")).unwrap();
         let bundle = Bundle::deserialize(&fixture["content"]).unwrap();
-        let summary = Summary::deserialize(&fixture["extra"]).unwrap();
+        let summary = VersionSummary::deserialize(&fixture["extra"]).unwrap();
         assert_eq!(json!({"content": bundle, "extra": summary}), fixture);
     }
 }

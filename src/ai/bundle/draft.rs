@@ -1,7 +1,7 @@
 //! Drafts from a card, or as a copy of another version.
 
 use super::archive::{self, File, Files};
-use super::content::{self, EncodedFile, Package, Summary};
+use super::content::{self, EncodedFile, Package, VersionSummary};
 use super::{BundleType, read};
 use crate::lifecycle::{Resources, parse_tags};
 use crate::record::Record;
@@ -110,7 +110,7 @@ async fn from_base<T: BundleType>(cx: &Context) -> Result<Package> {
     };
     let version = read::select(&record, base)?;
     let (bundle, summary) =
-        (resources.content(&record, version).await?, Summary::from_version(version)?);
+        (resources.content(&record, version).await?, VersionSummary::from_version(version)?);
     Ok(Package { bundle, summary, versions: Vec::new(), tags: Vec::new() })
 }
 

@@ -1,6 +1,6 @@
 //! Lists, cards and downloads.
 
-use super::content::{self, Summary};
+use super::content::{self, VersionSummary};
 use super::{Bundle, BundleType};
 use crate::cache::Entry;
 use crate::lifecycle::{self, Resources};
@@ -17,12 +17,12 @@ pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 
 /// The version for an admin request, in any status: the named one, or the latest, or the newest.
 pub fn select<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Version> {
-    let found = match version {
+    let selected = match version {
         Some(version) => record.version(version),
         None => record.latest().or(record.versions.last()),
     };
     let version = version.unwrap_or("latest");
-    found.ok_or_else(|| Error::not_found(format!("{} has no version {version}", record.name)))
+    selected.ok_or_else(|| Error::not_found(format!("{} has no version {version}", record.name)))
 }
 
 /// The version for a client request: by `version`, else by `label`, else the latest. It is online.
@@ -121,7 +121,7 @@ pub async fn describe<T: BundleType>(cx: &Context) -> Result<Response> {
             "status": version.status,
             "author": version.author,
             "commitMsg": version.commit_message,
-            "description": Summary::from_version(version)?.description,
+            "description": VersionSummary::from_version(version)?.description,
             "createTime": version.create_time,
             "updateTime": version.update_time,
             "downloadCount": 0,

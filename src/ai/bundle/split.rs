@@ -6,7 +6,7 @@ use crate::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
-pub struct Split {
+pub struct SplitArchive {
     /// The files of each bundle, by its directory. A directory is empty or ends with `/`.
     pub bundles: BTreeMap<String, Files>,
     /// The paths of the files outside all bundles.
@@ -18,7 +18,7 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::once("").chain(path.match_indices('/').map(|(end, _)| &path[..=end]))
 }
 
-impl Split {
+impl SplitArchive {
     /// A main file inside another bundle is an ordinary file of that bundle.
     pub fn new(files: Files, main_file: &str) -> Self {
         let roots: BTreeSet<String> = files
@@ -50,7 +50,6 @@ impl Split {
         outermost.filter(|directory| !is_hidden(directory)).map(str::to_owned).collect()
     }
 
-    /// Fails if there is no bundle.
     pub fn require_main_file(&self, main_file: &str) -> Result<()> {
         if !self.bundles.is_empty() {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use super::content::{self, Package};
 use super::draft;
-use super::split::Split;
+use super::split::SplitArchive;
 use super::{BundleType, archive};
 use crate::lifecycle::Resources;
 use crate::metrics::limit_reached;
@@ -101,7 +101,7 @@ async fn save<T: BundleType>(cx: &Context, package: Package, overwrite: Overwrit
     draft::save::<T>(cx, package, choose).await.map(drop)
 }
 
-pub async fn single<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn upload_one<T: BundleType>(cx: &Context) -> Result<Response> {
     cx.authorize_any_write()?;
     let (bytes, overwrite) = (archive_bytes::<T>(cx)?, Overwrite::from_request(cx)?);
     let target = cx.param("targetVersion");
@@ -111,7 +111,8 @@ pub async fn single<T: BundleType>(cx: &Context) -> Result<Response> {
     }
     let config_bytes_max = cx.store().content_bytes_max(cx.namespace());
     let unpack = move || -> Result<Package> {
-        let files = Split::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
+        let files =
+            SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
         Package::new::<T>(content::manifest::<T>(&files)?, files, config_bytes_max)
     };
     let mut package = work::job(unpack).await??;
@@ -121,14 +122,13 @@ pub async fn single<T: BundleType>(cx: &Context) -> Result<Response> {
     Ok(Response::data(name))
 }
 
-/// Why an entry of a batch was not stored.
 #[derive(Debug)]
-struct Failure {
+struct EntryError {
     code: &'static str,
     message: String,
 }
 
-impl From<Error> for Failure {
+impl From<Error> for EntryError {
     fn from(error: Error) -> Self {
         let code =
             if error.reason == ErrorKind::Forbidden { NO_PERMISSION } else { "UPLOAD_FAILED" };
@@ -137,13 +137,13 @@ impl From<Error> for Failure {
 }
 
 /// The directories of a batch, each with its bundle.
-type Entries = Vec<(String, std::result::Result<Package, Failure>)>;
+type Entries = Vec<(String, std::result::Result<Package, EntryError>)>;
 
 async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
     let (bytes, config_bytes_max) =
         (archive_bytes::<T>(cx)?, cx.store().content_bytes_max(cx.namespace()));
     let unpack = move || -> Result<Entries> {
-        let split = Split::new(archive::unpack(&bytes)?, T::MAIN_FILE);
+        let split = SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE);
         split.require_main_file(T::MAIN_FILE)?;
         let count = split.bundles.len();
         if count > BATCH_MAX {
@@ -154,7 +154,7 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
         let mut entries = Entries::new();
         for directory in split.other_directories() {
             let message = format!("the directory has no {}", T::MAIN_FILE);
-            entries.push((directory, Err(Failure { code: "NOT_A_SKILL", message })));
+            entries.push((directory, Err(EntryError { code: "NOT_A_SKILL", message })));
         }
         let mut names = BTreeSet::new();
         for (directory, files) in split.bundles {
@@ -165,7 +165,8 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
                 }
                 Package::new::<T>(manifest, files, config_bytes_max)
             });
-            let invalid = |error: Error| Failure { code: "INVALID_SKILL", message: error.message };
+            let invalid =
+                |error: Error| EntryError { code: "INVALID_SKILL", message: error.message };
             entries.push((directory, package.map_err(invalid)));
         }
         Ok(entries)
@@ -182,7 +183,7 @@ pub async fn batch<T: BundleType>(cx: &Context) -> Result<Response> {
         let (name, outcome) = match package {
             Ok(package) => {
                 let name = package.bundle.name.clone();
-                (name, save::<T>(cx, package, overwrite).await.map_err(Failure::from))
+                (name, save::<T>(cx, package, overwrite).await.map_err(EntryError::from))
             }
             Err(failure) => (directory.trim_end_matches('/').to_owned(), Err(failure)),
         };
@@ -191,7 +192,7 @@ pub async fn batch<T: BundleType>(cx: &Context) -> Result<Response> {
                 results.push(json!({"name": name, "success": true}));
                 succeeded.push(name);
             }
-            Err(Failure { code, message }) => {
+            Err(EntryError { code, message }) => {
                 if code == NO_PERMISSION {
                     cx.audit_denial(&name).await?;
                 }
@@ -211,7 +212,7 @@ pub async fn precheck<T: BundleType>(cx: &Context) -> Result<Response> {
     for (directory, package) in unpack_batch::<T>(cx).await? {
         let mut result = match package {
             Ok(package) => precheck_package::<T>(cx, &package).await?,
-            Err(Failure { code, message }) => json!({"precheckCode": code, "reason": message}),
+            Err(EntryError { code, message }) => json!({"precheckCode": code, "reason": message}),
         };
         result["namespaceId"] = cx.namespace().into();
         result["entryPath"] = directory.into();

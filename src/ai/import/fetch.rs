@@ -19,16 +19,16 @@ use std::time::{Duration, Instant};
 /// Imports in progress on this node. Each occupies a thread.
 const IMPORTS_MAX: usize = 4;
 
-/// All response bodies of one import together.
+/// Total size of all response bodies of one import.
 const BYTES_MAX: usize = 10 << 20;
 
-/// All requests of one import together, and each connection attempt, read and write.
+/// Timeouts for a whole import, and for each connection attempt, read and write.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 static IMPORTS: AtomicUsize = AtomicUsize::new(0);
 
-/// Why an import has no result. Messages never contain a response body or a URL's query.
+/// Messages never contain a response body or a URL's query.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     #[error("{IMPORTS_MAX} imports are in progress on this node; retry later")]
@@ -77,7 +77,7 @@ impl From<http::Error> for FetchError {
     fn from(error: http::Error) -> Self {
         match RequestError::new(error, IO_TIMEOUT, TIMEOUT) {
             RequestError::Io(error) => match error.kind() {
-                // An error of the operating system, such as a firewall's, has a code.
+                // An OS error, such as one caused by a firewall, has a code.
                 ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
                     Self::PrivateAddress
                 }

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 const ITEMS_MAX: usize = 500;
 
 pub async fn sources(cx: &Context) -> Result<Response> {
-    let is_wanted = cx.param("resourceType").is_none_or(|kind| kind == "mcp");
+    let is_mcp = cx.param("resourceType").is_none_or(|kind| kind == "mcp");
     let configured = &crate::settings().import_endpoints;
-    let enabled = SOURCES.iter().filter(|(id, _)| is_wanted && configured.contains_key(*id));
+    let enabled = SOURCES.iter().filter(|(id, _)| is_mcp && configured.contains_key(*id));
     let describe = |(id, name): &(&str, &str)| {
         json!({
             "sourceId": id,
@@ -46,10 +46,10 @@ pub async fn search(cx: &Context) -> Result<Response> {
     };
     let entries = items(&page["servers"]);
     let available = entries.iter().filter(|entry| source::status(entry) != DELETED);
-    let found: Vec<_> = available.filter_map(describe).collect();
+    let servers: Vec<_> = available.filter_map(describe).collect();
     // Nacos' registry also sends a cursor with its last page.
     let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !entries.is_empty());
-    let data = json!({"items": found, "nextCursor": cursor, "hasMore": cursor.is_some()});
+    let data = json!({"items": servers, "nextCursor": cursor, "hasMore": cursor.is_some()});
     Ok(Response::data(compact(data)))
 }
 
@@ -64,7 +64,7 @@ enum ImportAction {
 struct Plan {
     /// Each server's name and version, and the planned action.
     items: Vec<(Value, ImportAction)>,
-    /// A digest of what the source sent.
+    /// A digest of the source's response.
     token: String,
 }
 
@@ -138,7 +138,7 @@ pub async fn validate(cx: &Context) -> Result<Response> {
 pub async fn execute(cx: &Context) -> Result<Response> {
     let skip_invalid = cx.flag("skipInvalid")?.unwrap_or(false);
     let Plan { items, token } = plan(cx).await?;
-    if cx.param("validationToken").is_some_and(|given| given != token) {
+    if cx.param("validationToken").is_some_and(|param| param != token) {
         return Err(Error::conflict("the selected servers have changed; validate them again"));
     }
     for (item, action) in items.iter().filter(|_| !skip_invalid) {

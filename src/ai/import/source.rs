@@ -16,13 +16,12 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 pub struct Source(Endpoint);
 
 impl Source {
-    /// The source that `resourceType` and `sourceId` select.
     pub fn from_request(cx: &Context) -> Result<Self> {
         let (kind, id) = (cx.required("resourceType")?, cx.required("sourceId")?);
         if kind != "mcp" {
             return Err(Error::unsupported("only the resource type `mcp` can be imported"));
         }
-        if !SOURCES.iter().any(|(known, _)| *known == id) {
+        if !SOURCES.iter().any(|(source_id, _)| *source_id == id) {
             return Err(Error::not_found(format!("import source `{id}` not found")));
         }
         let setting = if id == "mcp-official" { "enabled" } else { "endpoint" };

@@ -20,7 +20,6 @@ pub enum Transport {
     Streamable,
 }
 
-/// Lists all tools of the MCP server at `url`.
 pub fn list(
     client: &Client,
     transport: Transport,
@@ -168,8 +167,8 @@ impl Events {
                 "event" => value.clone_into(&mut kind),
                 "data" => data.extend([value, "\n"]),
                 _ if line.is_empty() => {
-                    let is_wanted = kind == expected || kind.is_empty() && expected == "message";
-                    if is_wanted && !data.trim().is_empty() {
+                    let is_match = kind == expected || kind.is_empty() && expected == "message";
+                    if is_match && !data.trim().is_empty() {
                         return Ok(data);
                     }
                     kind.clear();
@@ -197,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_response_is_found_among_other_events() {
+    fn response_skips_unrelated_events() {
         let stream = ": ping\r\n\r\nid: 1\ndata:\n\nevent: other\ndata: x\n\n\
             data: {\"id\":2,\"method\":\"ping\"}\n\n\
             event: message\r\ndata: {\"id\":2,\r\ndata:\"result\":7}\r\n\r\n";

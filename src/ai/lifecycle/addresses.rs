@@ -1,6 +1,6 @@
 //! Registers and removes the fixed addresses of versions.
 
-use super::projection::Pass;
+use super::projection::ReconcilePass;
 use super::{ResourceType, Resources, yield_periodically};
 use crate::Result;
 use crate::record::{Record, ServiceRef};
@@ -10,7 +10,7 @@ use nacre_shards::message::result::ErrorKind;
 impl<T: ResourceType> Resources<'_, T> {
     pub(super) async fn write_service(
         &self,
-        pass: &mut Pass<'_>,
+        pass: &mut ReconcilePass<'_>,
         version: &str,
         fixed: &FixedService,
     ) -> Result<()> {
@@ -30,15 +30,15 @@ impl<T: ResourceType> Resources<'_, T> {
     /// Removes the addresses that a version no longer has, and then its service if that is empty.
     pub(super) async fn remove_service(
         &self,
-        pass: &mut Pass<'_>,
+        pass: &mut ReconcilePass<'_>,
         stale: ServiceRef,
     ) -> Result<()> {
         let store = self.cx.store();
         let service = Service::new(self.cx.namespace(), &stale.group, &stale.name);
         let exists = |(host, port): &(String, u16)| store.has_address(&service, host, *port);
-        let wanted = pass.desired_services.iter();
-        let wanted = wanted.filter(|it| it.group == stale.group && it.name == stale.name);
-        let successors: Vec<_> = wanted.flat_map(|it| it.addresses.clone()).collect();
+        let desired = pass.desired_services.iter();
+        let desired = desired.filter(|it| it.group == stale.group && it.name == stale.name);
+        let successors: Vec<_> = desired.flat_map(|it| it.addresses.clone()).collect();
         let mut removed = stale.addresses.clone();
         removed.retain(|address| exists(address) && !successors.contains(address));
         if removed.is_empty() && !store.is_unused(&service, &stale.marker) {
@@ -68,9 +68,9 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// The services that any version in the namespace refers to, drafts included.
-    async fn references(&self, own: &Record) -> Result<Vec<Service>> {
+    async fn references(&self, current: &Record) -> Result<Vec<Service>> {
         let mut records = self.all().await?;
-        records.insert(own.name.clone(), own.clone());
+        records.insert(current.name.clone(), current.clone());
         let versions: Vec<_> = records
             .values()
             .flat_map(|record| record.versions.iter().map(move |version| (record, version)))

@@ -2,7 +2,7 @@
 
 use super::{ResourceType, Resources, blob_key, key_prefix, unreadable};
 use crate::record::{Blob, Record, RetiredVersion};
-use crate::store::{Expect, File, Key};
+use crate::store::{ConfigFile, Key, Precondition};
 use crate::{Error, Result, naming, work};
 use nacre_runtime::executor;
 use nacre_shards::config::class::AI_CONTENT_GROUP;
@@ -37,9 +37,9 @@ impl<T: ResourceType> Resources<'_, T> {
             let (part, after) = rest.split_at(rest.floor_char_boundary(part_bytes));
             let prefix = if blob.parts == 0 { "" } else { CONTINUATION };
             let key = blob_key::<T>(name, &blob.id, blob.parts);
-            let file = File::text(key, format!("{prefix}{part}"));
+            let file = ConfigFile::text(key, format!("{prefix}{part}"));
             (blob.parts, rest) = (blob.parts + 1, after);
-            if let Err(error) = store.put(namespace, &file, Expect::Absent).await {
+            if let Err(error) = store.put(namespace, &file, Precondition::Absent).await {
                 self.discard_blob(name, &blob).await;
                 return Err(error);
             }

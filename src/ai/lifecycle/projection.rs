@@ -4,10 +4,10 @@
 //! written anything therefore checks afterwards that the record is unchanged, and otherwise
 //! repeats its work for the new state. So the last write to each config is for the last state.
 
-use super::write::{ATTEMPTS_MAX, contended};
+use super::write::{ATTEMPTS_MAX, contention_error};
 use super::{ResourceType, Resources, Snapshot, record_key};
 use crate::record::{PendingWork, Record, RetiredVersion, ServiceRef, Transition, Version};
-use crate::store::{File, FixedService, Key, Service};
+use crate::store::{ConfigFile, FixedService, Key, Service};
 use crate::work::{INLINE_BYTES_MAX, compute};
 use crate::{Error, Result, naming};
 use futures_util::future::join_all;
@@ -18,18 +18,18 @@ use std::collections::BTreeSet;
 const BATCH_CONFIGS: usize = 32;
 
 /// A config with the MD5 of its content.
-type Hashed = (File, String);
+type Hashed = (ConfigFile, String);
 
-fn hashed(files: Vec<File>) -> Vec<Hashed> {
-    let hash = |file: File| {
+fn hashed(files: Vec<ConfigFile>) -> Vec<Hashed> {
+    let hash = |file: ConfigFile| {
         let md5 = naming::md5_hex(file.content.as_bytes());
         (file, md5)
     };
     files.into_iter().map(hash).collect()
 }
 
-/// One attempt for one state of the record.
-pub(super) struct Pass<'a> {
+/// One reconciliation attempt for one state of the record.
+pub(super) struct ReconcilePass<'a> {
     pub snapshot: &'a Snapshot,
     pub work: &'a mut PendingWork,
     /// The configs that this state has, among those of the index and the affected versions.
@@ -46,7 +46,7 @@ pub(super) struct Pass<'a> {
     has_written: bool,
 }
 
-impl<'a> Pass<'a> {
+impl<'a> ReconcilePass<'a> {
     fn new(snapshot: &'a Snapshot, work: &'a mut PendingWork) -> Self {
         Self {
             snapshot,
@@ -73,24 +73,25 @@ impl<T: ResourceType> Resources<'_, T> {
         let committed = snapshot.record.clone();
         let Some(mut work) = committed.pending.clone() else { return Ok(committed) };
         for attempt in 1..=ATTEMPTS_MAX {
-            let mut pass = Pass::new(&snapshot, &mut work);
+            let mut pass = ReconcilePass::new(&snapshot, &mut work);
             let result = self.project(&mut pass).await;
-            let Pass { failures, mut remaining, has_written, .. } = pass;
+            let ReconcilePass { failures, mut remaining, has_written, .. } = pass;
             remaining.versions.extend(failures.iter().map(|(version, _)| version.clone()));
             match result {
                 Ok(()) => {
                     if self.confirm(&snapshot, remaining).await? || !has_written {
                         let failure = failures.into_iter().find(|(it, _)| is_requested(it));
-                        return failure.map_or(Ok(committed), |(_, error)| Err(unfinished(error)));
+                        return failure
+                            .map_or(Ok(committed), |(_, error)| Err(projection_error(error)));
                     }
                 }
                 Err(error) if error.is_conflict() || !self.is_current(&snapshot) => {}
-                Err(error) => return Err(unfinished(error)),
+                Err(error) => return Err(projection_error(error)),
             }
             snapshot = self.reload(&committed.name, attempt).await?;
             snapshot.record.pending.iter().for_each(|pending| work.merge(pending));
         }
-        Err(contended())
+        Err(contention_error())
     }
 
     /// Replaces the pending work by what remains of it. Returns false if the record has changed.
@@ -112,7 +113,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Precedes each write of a pass. Fails with a conflict if the record has changed.
-    pub(super) fn begin_write(&self, pass: &mut Pass<'_>) -> Result<()> {
+    pub(super) fn begin_write(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         if !self.is_current(pass.snapshot) {
             return Err(Error::conflict("the record has changed"));
         }
@@ -121,7 +122,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Writes the versions, then the index that refers to them, and removes the rest.
-    async fn project(&self, pass: &mut Pass<'_>) -> Result<()> {
+    async fn project(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let record = &pass.snapshot.record;
         for version in record.versions.iter().filter(|it| it.status.is_published()) {
             if pass.work.versions.contains(&version.version) {
@@ -149,7 +150,7 @@ impl<T: ResourceType> Resources<'_, T> {
         if is_indexed { Ok(()) } else { self.write_index(pass).await }
     }
 
-    async fn write_version(&self, pass: &mut Pass<'_>, version: &Version) -> Result<()> {
+    async fn write_version(&self, pass: &mut ReconcilePass<'_>, version: &Version) -> Result<()> {
         let record = &pass.snapshot.record;
         let (files, service) = match self.layout(record, version).await {
             Ok(layout) => layout,
@@ -180,7 +181,7 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    async fn write_index(&self, pass: &mut Pass<'_>) -> Result<()> {
+    async fn write_index(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let mut record = pass.snapshot.record.clone();
         if record.is_new() || !T::owns_index(&record) {
             return Ok(());
@@ -215,7 +216,7 @@ impl<T: ResourceType> Resources<'_, T> {
         compute(is_large, move || T::index_files(&record, content.as_ref()).map(hashed)).await?
     }
 
-    async fn write_files(&self, pass: &mut Pass<'_>, files: &[Hashed]) -> Result<()> {
+    async fn write_files(&self, pass: &mut ReconcilePass<'_>, files: &[Hashed]) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         for (file, _) in files {
             store.remove_grays(namespace, &file.key).await?;
@@ -240,7 +241,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    async fn remove_files(&self, pass: &mut Pass<'_>, mut keys: Vec<Key>) -> Result<()> {
+    async fn remove_files(&self, pass: &mut ReconcilePass<'_>, mut keys: Vec<Key>) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         let may_exist = |key: &Key| store.may_lag() || store.entry(namespace, key).is_some();
         keys.retain(|key| !pass.desired.contains(key) && may_exist(key));
@@ -252,8 +253,13 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// Removes the configs of a retired version, and then its blob, from which their names follow.
-    async fn remove_retired(&self, pass: &mut Pass<'_>, retired: RetiredVersion) -> Result<()> {
+    /// Removes the configs of a retired version, and then its blob, from which their names are
+    /// derived.
+    async fn remove_retired(
+        &self,
+        pass: &mut ReconcilePass<'_>,
+        retired: RetiredVersion,
+    ) -> Result<()> {
         let RetiredVersion { version, extra } = retired;
         let Some(blob) = &version.content else { return Ok(()) };
         let record = Record { extra, ..pass.snapshot.record.clone() };
@@ -275,7 +281,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 }
 
-fn unfinished(error: Error) -> Error {
+fn projection_error(error: Error) -> Error {
     let message = format!(
         "the change is stored, but its configs could not be updated: {}; repeat the request",
         error.message.trim_end_matches('.')

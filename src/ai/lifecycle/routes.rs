@@ -56,7 +56,7 @@ async fn set<T: ResourceType>(cx: &Context, edit: impl Fn(&mut Record)) -> Resul
 async fn apply<T: ResourceType>(cx: &Context, transition: Transition) -> Result<Response> {
     let version = cx.param("version");
     if matches!(transition, Transition::Online | Transition::Offline) {
-        // As in Nacos, these switch the whole resource unless they are about a version.
+        // As in Nacos, these enable or disable the whole resource unless they name a version.
         let is_whole =
             |scope: &str| [T::KIND, "skill"].iter().any(|it| scope.eq_ignore_ascii_case(it));
         if version.is_none() || cx.param("scope").is_some_and(is_whole) {

@@ -4,7 +4,7 @@ use super::{ResourceType, Resources, Snapshot, check_name, record_key, unless_da
 use crate::record::{
     Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
 };
-use crate::store::File;
+use crate::store::ConfigFile;
 use crate::work::compute;
 use crate::{Action, Error, Result, metrics, naming};
 use nacre_runtime::executor;
@@ -66,7 +66,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let (mut keys, mut outcome) = (Vec::new(), Err(None));
         for attempt in 0..ATTEMPTS_MAX {
             let old = self.reload(name, attempt).await?;
-            let (mut new, version) = match self.edited(&old.record, may_overwrite, edit) {
+            let (mut new, version) = match self.apply_edit(&old.record, may_overwrite, edit) {
                 Ok(edited) => edited,
                 Err(error) => {
                     let repeated = || interrupted_version(&old.record, &sha256, edit);
@@ -108,13 +108,14 @@ impl<T: ResourceType> Resources<'_, T> {
         if let Some(blob) = &blob {
             self.discard_blob(name, blob).await;
         }
-        let (snapshot, version) = outcome.map_err(|error| error.unwrap_or_else(contended))?;
+        let (snapshot, version) =
+            outcome.map_err(|error| error.unwrap_or_else(contention_error))?;
         let record = self.complete(snapshot, &|it| it == version).await?;
         Ok((record, version))
     }
 
     /// Applies the edit of a save to a copy of the record.
-    fn edited(
+    fn apply_edit(
         &self,
         old: &Record,
         may_overwrite: bool,
@@ -167,10 +168,9 @@ impl<T: ResourceType> Resources<'_, T> {
                 return self.complete(new, &|version| changed.iter().any(|it| it == version)).await;
             }
         }
-        Err(contended())
+        Err(contention_error())
     }
 
-    /// Deletes a resource with all its versions.
     pub async fn delete(&self, name: &str) -> Result<()> {
         let clear = |record: &mut Record| {
             record.versions.clear();
@@ -246,7 +246,7 @@ impl<T: ResourceType> Resources<'_, T> {
     ) -> Result<Option<Snapshot>> {
         new.revision = old.record.revision + 1;
         let bytes_max = self.cx.store().content_bytes_max(&new.namespace);
-        let file = File::json(record_key::<T>(&new.name), encode_padded(&new, bytes_max)?);
+        let file = ConfigFile::json(record_key::<T>(&new.name), encode_padded(&new, bytes_max)?);
         match self.cx.store().put(&new.namespace, &file, old.md5.as_deref().into()).await {
             Ok(()) => {
                 let md5 = Some(naming::md5_hex(file.content.as_bytes()));
@@ -346,7 +346,7 @@ fn encoding_error(error: serde_json::Error) -> Error {
     Error::internal(format!("failed to encode JSON: {error}"))
 }
 
-pub fn contended() -> Error {
+pub fn contention_error() -> Error {
     metrics::limit_reached("write_conflicts");
     Error::busy("too many concurrent writes to this resource; retry")
 }

@@ -34,7 +34,7 @@ pub fn routes() -> Vec<Route> {
 }
 
 /// The server that `mcpName` or `mcpId` names. If both are given, they must agree.
-async fn find_target(cx: &Context) -> Result<Record> {
+async fn find_server(cx: &Context) -> Result<Record> {
     let resources = Resources::<Mcp>::new(cx);
     let (name, mcp_id) = (cx.param("mcpName"), cx.param("mcpId"));
     let record = match (name, mcp_id) {
@@ -55,9 +55,9 @@ fn default_version(record: &Record) -> Option<&Version> {
 }
 
 async fn get(cx: &Context) -> Result<Response> {
-    let (record, wanted) = (find_target(cx).await?, cx.param("version"));
-    let version = wanted.map_or(default_version(&record), |version| record.version(version));
-    let version = version.ok_or_else(|| version_not_found(&record, wanted))?;
+    let (record, requested) = (find_server(cx).await?, cx.param("version"));
+    let version = requested.map_or(default_version(&record), |version| record.version(version));
+    let version = version.ok_or_else(|| version_not_found(&record, requested))?;
     detail(cx, &record, version, Unset::Null).await?.into_response()
 }
 
@@ -73,7 +73,7 @@ async fn list(cx: &Context) -> Result<Response> {
             document::merge(&mut item, basic_info(&record, version, &content));
         }
         nulls::add_to_server(&mut item);
-        items.push(crate::work::flatten(&item)?);
+        items.push(crate::work::to_raw_json(&item)?);
     }
     Ok(Response::page(total, page, items))
 }
@@ -98,7 +98,7 @@ async fn update(cx: &Context) -> Result<Response> {
 }
 
 async fn delete(cx: &Context) -> Result<Response> {
-    let (record, resources) = (find_target(cx).await?, Resources::<Mcp>::new(cx));
+    let (record, resources) = (find_server(cx).await?, Resources::<Mcp>::new(cx));
     match cx.param("version") {
         None => resources.delete(&record.name).await?,
         Some(version) if record.version(version).is_none() => {

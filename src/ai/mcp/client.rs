@@ -58,8 +58,9 @@ pub fn routes() -> Vec<Route> {
 
 async fn query(cx: &Context, unset: Unset) -> Result<Document> {
     let record = Resources::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
-    let wanted = cx.param("version");
-    let version = record.resolve(wanted, None).ok_or_else(|| version_not_found(&record, wanted))?;
+    let requested = cx.param("version");
+    let version =
+        record.resolve(requested, None).ok_or_else(|| version_not_found(&record, requested))?;
     detail(cx, &record, version, unset).await
 }
 
@@ -76,7 +77,7 @@ async fn release(cx: &Context) -> Result<Record> {
         if cx.flag("createDraft")? == Some(true) { Mode::CreateDraft } else { Mode::Release };
     let spec = Specification::from_request(cx).await?;
     if mode == Mode::Release
-        && let Some(record) = write::withdrawn(cx, &spec).await?
+        && let Some(record) = write::find_withdrawn(cx, &spec).await?
     {
         return Ok(record);
     }
@@ -91,7 +92,7 @@ async fn release_http(cx: &Context) -> Result<Response> {
     Ok(Response::data(id(&release(cx).await?)))
 }
 
-/// The server and the address of a request about an endpoint.
+/// Parses the server and the address from an endpoint request.
 pub(super) async fn endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
     let name = cx.required("mcpName")?;
     let host = document::host("address", &cx.param("address").into())?;
@@ -104,7 +105,7 @@ async fn endpoint(cx: &Context) -> Result<Value> {
     let (record, mut instance) = endpoint_request(cx).await?;
     match kind {
         "registerEndpoint" => {
-            let service = registration(cx, &record, &mut instance).await?;
+            let service = prepare_registration(cx, &record, &mut instance).await?;
             cx.register_endpoints(&service, vec![instance]).await?;
         }
         "deregisterEndpoint" => {
@@ -130,19 +131,19 @@ fn no_service(record: &Record) -> Error {
 ///
 /// Any existing version accepts endpoints, so that they are ready when it goes online, and so that
 /// a client can register again after a reconnect while its version is offline.
-pub(super) async fn registration(
+pub(super) async fn prepare_registration(
     cx: &Context,
     record: &Record,
     instance: &mut Instance,
 ) -> Result<Service> {
-    let wanted = cx.param("version");
-    let version = wanted.map_or(record.latest(), |version| record.version(version));
-    let version = version.ok_or_else(|| version_not_found(record, wanted))?;
+    let requested = cx.param("version");
+    let version = requested.map_or(record.latest(), |version| record.version(version));
+    let version = version.ok_or_else(|| version_not_found(record, requested))?;
     let content = outline(cx, record, version).await?;
     let service = endpoints::registration_service(cx.namespace(), &content);
     let service = service.ok_or_else(|| no_service(record))?;
     endpoints::authorize(cx, Write, &record.name, &service).await?;
-    instance.metadata.extend(wanted.map(|it| ("_mcp_server_version".to_owned(), it.to_owned())));
+    instance.metadata.extend(requested.map(|it| ("_mcp_server_version".to_owned(), it.to_owned())));
     Ok(service)
 }
 
@@ -153,9 +154,9 @@ pub(super) async fn registered_services(
     record: &Record,
     instance: &Instance,
 ) -> Result<Vec<Service>> {
-    let wanted = cx.param("version");
+    let requested = cx.param("version");
     let mut services: Vec<Service> = Vec::new();
-    for version in record.versions.iter().filter(|it| wanted.is_none_or(|v| v == it.version)) {
+    for version in record.versions.iter().filter(|it| requested.is_none_or(|v| v == it.version)) {
         let content = outline(cx, record, version).await?;
         services.extend(endpoints::registration_service(cx.namespace(), &content));
     }
@@ -182,26 +183,28 @@ async fn find(cx: &Context) -> Result<Response> {
     if protocols.len().max(capabilities.len()) > FILTER_VALUES_MAX {
         return Err(Error::invalid(format!("a filter has more than {FILTER_VALUES_MAX} values")));
     }
-    let has_any = |wanted: &[&str], own: &[Value]| {
+    let has_any = |filter: &[&str], values: &[Value]| {
         let has = |value: &Value| {
-            value.as_str().is_some_and(|own| wanted.iter().any(|it| it.eq_ignore_ascii_case(own)))
+            value
+                .as_str()
+                .is_some_and(|values| filter.iter().any(|it| it.eq_ignore_ascii_case(values)))
         };
-        wanted.is_empty() || own.iter().any(has)
+        filter.is_empty() || values.iter().any(has)
     };
     let matches = |summary: &Value| {
         has_any(&protocols, &[summary["protocol"].clone(), summary["frontProtocol"].clone()])
             && has_any(&capabilities, items(&summary["capabilities"]))
     };
     let records = search::online::<Mcp>(cx, "query").await?;
-    let mut found = Vec::new();
+    let mut results = Vec::new();
     for record in &records {
         let is_unfiltered = protocols.is_empty() && capabilities.is_empty();
         if is_unfiltered || published_summary(cx.store(), record)?.is_some_and(|it| matches(&it)) {
-            found.push(record);
+            results.push(record);
         }
     }
-    let (total, mut summaries) = (found.len(), Vec::new());
-    for record in page.slice(found) {
+    let (total, mut summaries) = (results.len(), Vec::new());
+    for record in page.slice(results) {
         summaries.extend(published_summary(cx.store(), record)?);
     }
     summaries.iter_mut().for_each(nulls::add_to_server);

@@ -16,7 +16,7 @@ fn own_service(namespace: &str, name: &str, version: &str) -> Service {
 }
 
 /// The service that a reference names. References never leave the server's namespace.
-fn referenced(namespace: &str, reference: &Value) -> Option<Service> {
+fn referenced_service(namespace: &str, reference: &Value) -> Option<Service> {
     let group = text(&reference["groupName"]).unwrap_or("DEFAULT_GROUP");
     let is_inside = text(&reference["namespaceId"]).is_none_or(|named| named == namespace);
     let name = text(&reference["serviceName"]).filter(|_| is_inside)?;
@@ -47,8 +47,10 @@ pub(super) fn attach(
             own_service(namespace, name, version)
         }
         // As in Nacos, the given namespace is ignored.
-        Some("REF") => referenced(namespace, &document::pick(data, &["groupName", "serviceName"]))
-            .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?,
+        Some("REF") => {
+            referenced_service(namespace, &document::pick(data, &["groupName", "serviceName"]))
+                .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?
+        }
         Some(_) => {
             return Err(Error::invalid("`endpointSpecification.type` must be `REF` or `DIRECT`"));
         }
@@ -59,24 +61,28 @@ pub(super) fn attach(
         "serviceName": service.name,
         "transportProtocol": data["transportProtocol"],
     }));
-    content.front_endpoints().iter().try_for_each(|it| Front::new(namespace, it).map(drop))
+    content.front_endpoints().iter().try_for_each(|it| FrontendSource::new(namespace, it).map(drop))
 }
 
 /// The source of a frontend endpoint's addresses.
-enum Front {
+enum FrontendSource {
     Service(Service),
     Address(String, u16),
     Backend,
 }
 
-impl Front {
+impl FrontendSource {
     fn new(namespace: &str, config: &Value) -> Result<Self> {
         const PATH: &str = "frontEndpointConfigList[].endpointData";
         let data = &config["endpointData"];
         match config["endpointType"].as_str() {
-            Some("REF") => referenced(namespace, data).map(Self::Service).ok_or_else(|| {
-                Error::invalid(format!("`{PATH}` must name a service in the server's namespace"))
-            }),
+            Some("REF") => {
+                referenced_service(namespace, data).map(Self::Service).ok_or_else(|| {
+                    Error::invalid(format!(
+                        "`{PATH}` must name a service in the server's namespace"
+                    ))
+                })
+            }
             Some("DIRECT") => {
                 let address = data.as_str().unwrap_or_default();
                 let has_port =
@@ -93,18 +99,21 @@ impl Front {
 }
 
 fn front_services<'a>(namespace: &'a str, content: &'a Content) -> impl Iterator<Item = Service> {
-    content.front_endpoints().iter().filter_map(|config| match Front::new(namespace, config) {
-        Ok(Front::Service(service)) => Some(service),
-        _ => None,
+    content.front_endpoints().iter().filter_map(|config| {
+        match FrontendSource::new(namespace, config) {
+            Ok(FrontendSource::Service(service)) => Some(service),
+            _ => None,
+        }
     })
 }
 
-/// The services whose instances a version exposes.
 pub(super) fn services(namespace: &str, content: &Content) -> Vec<Service> {
-    front_services(namespace, content).chain(referenced(namespace, content.service_ref())).collect()
+    front_services(namespace, content)
+        .chain(referenced_service(namespace, content.service_ref()))
+        .collect()
 }
 
-/// Checks the naming permission for a service, unless it is one of server `name`'s own.
+/// Checks the naming permission for a service, unless it belongs to the server `name`.
 pub(super) async fn authorize(
     cx: &Context,
     action: Action,
@@ -135,7 +144,7 @@ pub(super) async fn authorize_references(
 pub(super) fn registration_service(namespace: &str, content: &Content) -> Option<Service> {
     match content.server["protocol"] == "http" {
         true => front_services(namespace, content).next(),
-        false => referenced(namespace, content.service_ref()),
+        false => referenced_service(namespace, content.service_ref()),
     }
 }
 
@@ -147,7 +156,7 @@ pub(super) fn fixed_service(
     content: &Content,
 ) -> Option<FixedService> {
     let service = own_service(&record.namespace, &record.name, &version.version);
-    let backend = referenced(&record.namespace, content.service_ref())?;
+    let backend = referenced_service(&record.namespace, content.service_ref())?;
     let instances = content.address.iter().map(|(host, port)| Instance::new(host, *port)).collect();
     (backend.group == service.group && backend.name == service.name).then_some(FixedService {
         service,
@@ -170,7 +179,7 @@ pub(super) fn specification(content: &Content) -> Value {
     }
 }
 
-async fn healthy(cx: &Context, service: &Service) -> Result<Vec<(String, u16)>> {
+async fn healthy_addresses(cx: &Context, service: &Service) -> Result<Vec<(String, u16)>> {
     let instances = cx.store().instances(service).await?;
     let mut addresses: Vec<_> =
         instances.into_iter().filter(|it| it.healthy).map(|it| (it.ip, it.port)).collect();
@@ -196,21 +205,23 @@ pub(crate) async fn list(
         };
         Ok(addresses.into_iter().map(one).collect())
     };
-    let addresses = match referenced(&record.namespace, content.service_ref()) {
-        Some(service) => healthy(cx, &service).await?,
+    let addresses = match referenced_service(&record.namespace, content.service_ref()) {
+        Some(service) => healthy_addresses(cx, &service).await?,
         None => Vec::new(),
     };
     let path = &content.server["remoteServerConfig"]["exportPath"];
     let protocol = &content.service_ref()["transportProtocol"];
-    let own = json!({"protocol": protocol, "path": path});
-    let backend = describe(addresses.clone(), own.clone())?;
+    let defaults = json!({"protocol": protocol, "path": path});
+    let backend = describe(addresses.clone(), defaults.clone())?;
     let mut frontend = Vec::new();
     for config in content.front_endpoints() {
         let common = document::pick(config, &["type", "protocol", "path", "headers"]);
-        frontend.extend(match Front::new(&record.namespace, config) {
-            Ok(Front::Service(service)) => describe(healthy(cx, &service).await?, common)?,
-            Ok(Front::Address(host, port)) => describe(vec![(host, port)], common)?,
-            Ok(Front::Backend) => describe(addresses.clone(), own.clone())?,
+        frontend.extend(match FrontendSource::new(&record.namespace, config) {
+            Ok(FrontendSource::Service(service)) => {
+                describe(healthy_addresses(cx, &service).await?, common)?
+            }
+            Ok(FrontendSource::Address(host, port)) => describe(vec![(host, port)], common)?,
+            Ok(FrontendSource::Backend) => describe(addresses.clone(), defaults.clone())?,
             // Only configs that another program wrote are unchecked.
             Err(_) => Vec::new(),
         });

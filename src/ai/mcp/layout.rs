@@ -5,7 +5,7 @@ use super::{basic_info, id, online_versions};
 use crate::cache::{self, Entry};
 use crate::document::{self, items, text};
 use crate::record::{Record, Version};
-use crate::store::{File, Key, Store};
+use crate::store::{ConfigFile, Key, Store};
 use crate::{Error, Result};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -31,17 +31,17 @@ fn version_key(group: &str, record: &Record, version: &Version) -> Key {
     Key::new(group, format!("{}-{}-{group}.json", id(record), version.version))
 }
 
-fn file(record: &Record, key: Key, content: &Value) -> File {
+fn file(record: &Record, key: Key, content: &Value) -> ConfigFile {
     // With the space, disabling the server does not make the config grow at a full quota.
     let padding = if content["enabled"] == true { " " } else { "" };
-    let file = File::json(key, format!("{content}{padding}"));
-    File { tags: TAG.to_owned(), app_name: record.name.clone(), ..file }
+    let file = ConfigFile::json(key, format!("{content}{padding}"));
+    ConfigFile { tags: TAG.to_owned(), app_name: record.name.clone(), ..file }
 }
 
 /// The files of a version. The server file comes after those that it refers to.
-pub fn version_files(record: &Record, version: &Version, content: &Content) -> Vec<File> {
+pub fn version_files(record: &Record, version: &Version, content: &Content) -> Vec<ConfigFile> {
     let mut server = basic_info(record, version, content);
-    // The versions file is the authority; here the member would become stale.
+    // The versions file is authoritative; a copy here would become stale.
     document::remove(&mut server["versionDetail"], "is_latest");
     let mut files = Vec::new();
     for (group, member, part) in [
@@ -58,7 +58,7 @@ pub fn version_files(record: &Record, version: &Version, content: &Content) -> V
     files
 }
 
-pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> File {
+pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> ConfigFile {
     let mut info = basic_info(record, latest, content);
     info["latestPublishedVersion"] = latest.version.as_str().into();
     info["versionDetails"] = online_versions(record);
@@ -66,7 +66,7 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Fi
     if NAME_TAG.len() + record.name.len() > TAG_CHARS_MAX {
         return file;
     }
-    File { tags: format!("{TAG},{NAME_TAG}{}", record.name), ..file }
+    ConfigFile { tags: format!("{TAG},{NAME_TAG}{}", record.name), ..file }
 }
 
 /// A config that holds a JSON object.
@@ -97,7 +97,7 @@ fn scan_key(namespace: &str) -> String {
 
 /// Reads the ID of each name. The result is cached as a hint, so that a list scans only once.
 fn scan(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
-    crate::metrics::scanned();
+    crate::metrics::count_scan();
     let mut ids = Map::new();
     // If two files have the same name, every node chooses the smaller ID.
     for key in store.list(namespace, VERSIONS_GROUP) {

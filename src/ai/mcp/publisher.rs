@@ -8,7 +8,7 @@
 //! and the instance is removed with the last lease. The quota of the endpoint's namespace limits
 //! the leases too.
 
-use super::client::{endpoint_request, registered_services, registration};
+use super::client::{endpoint_request, prepare_registration, registered_services};
 use crate::Action::{Read, Write};
 use crate::Verb::{Delete, Post, Put};
 use crate::store::{Instance, Service};
@@ -36,7 +36,7 @@ pub fn routes() -> Vec<Route> {
 }
 
 /// The index service of the calling client. Equal IDs of different users are different clients.
-fn index(cx: &Context) -> Result<Service> {
+fn index_service(cx: &Context) -> Result<Service> {
     let id = cx.header("x-nacos-client-id").ok_or_else(|| Error::missing("X-Nacos-Client-Id"))?;
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
     if id.len() > 256 || !id.bytes().all(is_valid) {
@@ -49,7 +49,7 @@ fn index(cx: &Context) -> Result<Service> {
 
 /// The index entry of an endpoint. Its cluster identifies the endpoint's service. A service has one
 /// instance per host and port, and servers may share an address, so its host is a digest.
-fn entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
+fn index_entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
     let target = json!([server, service.namespace, service.group, service.name]).to_string();
     let host = naming::md5_hex(format!("{target} {}", endpoint.ip).as_bytes());
     let mut entry = Instance::new(host, endpoint.port);
@@ -60,7 +60,7 @@ fn entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
 }
 
 /// The server, service and endpoint of an index entry.
-fn target(entry: &Instance) -> Option<(String, Service, Instance)> {
+fn parse_index_entry(entry: &Instance) -> Option<(String, Service, Instance)> {
     let [server, namespace, group, name]: [String; 4] =
         serde_json::from_str(entry.metadata.get("target")?).ok()?;
     let endpoint = Instance::new(entry.metadata.get("host")?, entry.port);
@@ -74,7 +74,6 @@ fn leases(service: &Service, endpoint: &Instance) -> Service {
     Service::new(AI_CLIENTS_NAMESPACE, group, naming::sha256_hex(key.to_string().as_bytes()))
 }
 
-/// The lease of an index entry.
 fn lease(index: &Service, entry: &Instance) -> Instance {
     Instance::new(naming::md5_hex(format!("{} {}", index.name, entry.ip).as_bytes()), entry.port)
 }
@@ -89,9 +88,9 @@ fn liveness() -> Response {
 
 /// Replaces the client's endpoint in the version's service.
 async fn register(cx: &Context) -> Result<Response> {
-    let (index, (record, mut endpoint)) = (index(cx)?, endpoint_request(cx).await?);
-    let service = registration(cx, &record, &mut endpoint).await?;
-    let entry = entry(&record.name, &service, &endpoint);
+    let (index, (record, mut endpoint)) = (index_service(cx)?, endpoint_request(cx).await?);
+    let service = prepare_registration(cx, &record, &mut endpoint).await?;
+    let entry = index_entry(&record.name, &service, &endpoint);
     let (replaced, others): (Vec<_>, Vec<_>) =
         cx.store().instances(&index).await?.into_iter().partition(|it| it.cluster == entry.cluster);
     if others.len() >= ENDPOINTS_MAX {
@@ -116,10 +115,10 @@ async fn register(cx: &Context) -> Result<Response> {
 }
 
 async fn deregister(cx: &Context) -> Result<Response> {
-    let (index, (record, endpoint)) = (index(cx)?, endpoint_request(cx).await?);
+    let (index, (record, endpoint)) = (index_service(cx)?, endpoint_request(cx).await?);
     for service in registered_services(cx, &record, &endpoint).await? {
         super::endpoints::authorize(cx, Write, &record.name, &service).await?;
-        release(cx, &index, &entry(&record.name, &service, &endpoint)).await?;
+        release(cx, &index, &index_entry(&record.name, &service, &endpoint)).await?;
     }
     Ok(Response::data(()))
 }
@@ -127,36 +126,40 @@ async fn deregister(cx: &Context) -> Result<Response> {
 /// Ends the client's registration, if it has one. The endpoint stays while others have a lease.
 async fn release(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
     remove(cx, index, entry).await?;
-    let Some((_, service, endpoint)) = target(entry) else { return Ok(()) };
-    let (leases, own) = (leases(&service, &endpoint), lease(index, entry));
-    if !renew(cx, &leases, &own).await? {
+    let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };
+    let (leases, local_lease) = (leases(&service, &endpoint), lease(index, entry));
+    if !renew(cx, &leases, &local_lease).await? {
         return Ok(());
     }
-    remove(cx, &leases, &own).await?;
-    if other_lease(cx, &leases, &own).await?.is_some() {
+    remove(cx, &leases, &local_lease).await?;
+    if other_lease(cx, &leases, &local_lease).await?.is_some() {
         return Ok(());
     }
     remove(cx, &service, &endpoint).await?;
     // Another client may have registered the address since the check.
-    match other_lease(cx, &leases, &own).await? {
+    match other_lease(cx, &leases, &local_lease).await? {
         Some(other) => add(cx, &service, &Instance { metadata: other.metadata, ..endpoint }).await,
         None => Ok(()),
     }
 }
 
 /// A live lease of another client.
-async fn other_lease(cx: &Context, leases: &Service, own: &Instance) -> Result<Option<Instance>> {
-    let is_other = |it: &Instance| it.healthy && it.ip != own.ip;
+async fn other_lease(
+    cx: &Context,
+    leases: &Service,
+    local_lease: &Instance,
+) -> Result<Option<Instance>> {
+    let is_other = |it: &Instance| it.healthy && it.ip != local_lease.ip;
     Ok(cx.store().instances(leases).await?.into_iter().find(is_other))
 }
 
 /// Renews all endpoints of the client. If one has expired, the client must register again.
 async fn heartbeat(cx: &Context) -> Result<Response> {
-    let index = index(cx)?;
+    let index = index_service(cx)?;
     let entries = cx.store().instances(&index).await?;
     let mut is_complete = !entries.is_empty();
     for entry in &entries {
-        let Some((server, service, endpoint)) = target(entry) else { continue };
+        let Some((server, service, endpoint)) = parse_index_entry(entry) else { continue };
         // An endpoint whose permission was revoked expires, and does not affect the others.
         if cx.in_namespace(&service.namespace).authorize(Write, &server).await.is_err() {
             continue;

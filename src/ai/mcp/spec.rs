@@ -1,7 +1,7 @@
 //! The content of an MCP server's version, and its validation.
 
 use super::endpoints;
-use crate::document::Shape::{self, Flag, List, Map, Object, Text};
+use crate::document::JsonType::{self, Bool, List, Map, Object, Str};
 use crate::document::{self, items, text};
 use crate::{Context, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -10,62 +10,63 @@ use serde_json::{Value, json};
 /// Nacos' schema limits a tag, here `mcpServerName=NAME`, to 128 characters.
 const NAME_CHARS_MAX: usize = 114;
 
-/// Each may cost a service lookup per query.
+/// Each frontend endpoint may cost a service lookup per query.
 const FRONT_ENDPOINTS_MAX: usize = 32;
 
-const REPOSITORY: Shape =
-    Object(&[("url", Text), ("source", Text), ("id", Text), ("subfolder", Text)]);
-const INPUTS: Shape = List(&Object(&[("name", Text), ("value", Text), ("description", Text)]));
-const PACKAGE: Shape = Object(&[
-    ("registryType", Text),
-    ("identifier", Text),
-    ("version", Text),
-    ("runtimeArguments", Shape::OBJECTS),
-    ("packageArguments", Shape::OBJECTS),
+const REPOSITORY: JsonType =
+    Object(&[("url", Str), ("source", Str), ("id", Str), ("subfolder", Str)]);
+const INPUTS: JsonType = List(&Object(&[("name", Str), ("value", Str), ("description", Str)]));
+const PACKAGE: JsonType = Object(&[
+    ("registryType", Str),
+    ("identifier", Str),
+    ("version", Str),
+    ("runtimeArguments", JsonType::OBJECTS),
+    ("packageArguments", JsonType::OBJECTS),
     ("environmentVariables", INPUTS),
 ]);
-const FRONT_ENDPOINT: Shape = Object(&[
-    ("type", Text),
-    ("protocol", Text),
-    ("endpointType", Text),
-    ("path", Text),
+const FRONT_ENDPOINT: JsonType = Object(&[
+    ("type", Str),
+    ("protocol", Str),
+    ("endpointType", Str),
+    ("path", Str),
     ("headers", INPUTS),
 ]);
-const SERVER: Shape = Object(&[
-    ("id", Text),
-    ("name", Text),
-    ("protocol", Text),
-    ("frontProtocol", Text),
-    ("description", Text),
-    ("websiteUrl", Text),
-    ("status", Text),
-    ("version", Text),
-    ("versionDetail", Object(&[("version", Text)])),
-    ("enabled", Flag),
+const SERVER: JsonType = Object(&[
+    ("id", Str),
+    ("name", Str),
+    ("protocol", Str),
+    ("frontProtocol", Str),
+    ("description", Str),
+    ("websiteUrl", Str),
+    ("status", Str),
+    ("version", Str),
+    ("versionDetail", Object(&[("version", Str)])),
+    ("enabled", Bool),
     ("repository", REPOSITORY),
     ("packages", List(&PACKAGE)),
-    ("icons", Shape::OBJECTS),
-    ("capabilities", Shape::TEXTS),
-    ("localServerConfig", Shape::OBJECT),
+    ("icons", JsonType::OBJECTS),
+    ("capabilities", JsonType::STRINGS),
+    ("localServerConfig", JsonType::OBJECT),
     (
         "remoteServerConfig",
-        Object(&[("exportPath", Text), ("frontEndpointConfigList", List(&FRONT_ENDPOINT))]),
+        Object(&[("exportPath", Str), ("frontEndpointConfigList", List(&FRONT_ENDPOINT))]),
     ),
 ]);
-const TOOL: Shape = Object(&[
-    ("name", Text),
-    ("description", Text),
-    ("inputSchema", Shape::OBJECT),
-    ("outputSchema", Shape::OBJECT),
+const TOOL: JsonType = Object(&[
+    ("name", Str),
+    ("description", Str),
+    ("inputSchema", JsonType::OBJECT),
+    ("outputSchema", JsonType::OBJECT),
 ]);
-const TOOLS: Shape = Object(&[
+const TOOLS: JsonType = Object(&[
     ("tools", List(&TOOL)),
-    ("toolsMeta", Map(&Object(&[("enabled", Flag)]))),
-    ("securitySchemes", Shape::OBJECTS),
+    ("toolsMeta", Map(&Object(&[("enabled", Bool)]))),
+    ("securitySchemes", JsonType::OBJECTS),
 ]);
-const RESOURCES: Shape =
-    Object(&[("resources", Shape::OBJECTS), ("resourceTemplates", Shape::OBJECTS)]);
-const ENDPOINT: Shape = Object(&[("type", Text), ("data", Object(&[("transportProtocol", Text)]))]);
+const RESOURCES: JsonType =
+    Object(&[("resources", JsonType::OBJECTS), ("resourceTemplates", JsonType::OBJECTS)]);
+const ENDPOINT: JsonType =
+    Object(&[("type", Str), ("data", Object(&[("transportProtocol", Str)]))]);
 
 /// Members of a server specification that the registry computes. Clients that edit a response and
 /// send it back include them.
@@ -144,8 +145,8 @@ impl Specification {
         }
         for (parameter, member) in [("mcpName", "name"), ("version", "version")] {
             match (cx.param(parameter), text(&server[member])) {
-                (Some(given), None) => server[member] = given.into(),
-                (Some(given), Some(own)) if given != own => {
+                (Some(param), None) => server[member] = param.into(),
+                (Some(param), Some(declared)) if param != declared => {
                     let reason = format!("`{parameter}` differs from the {member} of the server");
                     return Err(Error::invalid(reason));
                 }

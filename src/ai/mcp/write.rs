@@ -27,7 +27,7 @@ pub enum Mode {
 /// The server, if an administrator has withdrawn the version that `spec` repeats. A restarting
 /// server cannot query that version and releases it again; after a conflict it would never register
 /// its endpoint. Descriptions may have been edited, so only the protocol and tool names count.
-pub async fn withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Record>> {
+pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Record>> {
     let resources = Resources::<Mcp>::new(cx);
     let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
     let is_hidden = record.resolve(Some(&spec.version), None).is_none();

@@ -1,4 +1,5 @@
-//! Drafts, and the one-step forms that publish and label without them.
+//! Creates and updates drafts, and serves the one-step routes that publish and label without a
+//! draft.
 
 use super::{Content, KEY, Prompt, Variable};
 use crate::bundle::read::select;

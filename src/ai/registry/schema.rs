@@ -118,7 +118,7 @@ fn conform_inputs(object: &mut Value, list: &str) {
     items_mut(object, list).iter_mut().for_each(conform_input);
 }
 
-/// Gives the members of an input the types of the schema.
+/// Converts the members of an input to the schema's types.
 fn conform_input(input: &mut Value) {
     const FORMATS: [&str; 4] = ["string", "number", "boolean", "filepath"];
     keep_if(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));
@@ -159,12 +159,12 @@ pub fn qualified(name: &str) -> String {
     if is_valid { name.to_owned() } else { format!("{LOCAL_PREFIX}{}", name.replace('/', "--")) }
 }
 
-/// Applies the rules that change valid data of Nacos: the form of the name, and the lengths.
+/// Applies the schema rules that alter valid Nacos data: the name format and the length limits.
 pub fn restrict(server: &mut Value) {
     server["name"] = qualified(server["name"].as_str().unwrap_or_default()).into();
     for name in ["description", "title"] {
         if let Some(Value::String(text)) = server.get_mut(name) {
-            *text = document::shortened(text, TEXT_CHARS_MAX);
+            *text = document::truncate(text, TEXT_CHARS_MAX);
         }
     }
 }

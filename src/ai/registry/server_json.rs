@@ -39,11 +39,11 @@ pub fn entry(
 ) -> Value {
     let mut server = json!({"name": record.name, "version": version.version, "description": ""});
     document::merge(&mut server, document::pick(&content.server, SHARED));
-    let own = transport(&content.server["protocol"]);
+    let native = transport(&content.server["protocol"]);
     // The backend of a server that a gateway translates does not speak MCP.
     let (endpoints, default) = match frontend.is_empty() {
-        true => (backend, own),
-        false => (frontend, transport(&content.server["frontProtocol"]).or(own)),
+        true => (backend, native),
+        false => (frontend, transport(&content.server["frontProtocol"]).or(native)),
     };
     let remote = |endpoint: &Value| {
         let (_, kind) = transport(&endpoint["type"]).or(default)?;

@@ -3,7 +3,7 @@
 
 use super::Skill;
 use crate::Verb::Get;
-use crate::bundle::content::{Summary, registry_archive};
+use crate::bundle::content::{VersionSummary, registry_archive};
 use crate::bundle::read::{RESERVED, attachment};
 use crate::bundle::{Bundle, BundleType};
 use crate::cache::Entry;
@@ -38,13 +38,16 @@ fn exported(record: &Record) -> Option<&Version> {
     record.resolve(None, None).filter(|_| record.scope == Scope::Public && is_valid)
 }
 
-async fn entries(cx: &Context, entry: fn(&str, &Version, Summary) -> Value) -> Result<Vec<Value>> {
+async fn entries(
+    cx: &Context,
+    entry: fn(&str, &Version, VersionSummary) -> Value,
+) -> Result<Vec<Value>> {
     let cx = cx.in_namespace(cx.required("ns")?);
     let mut entries = Vec::new();
     for record in Resources::<Skill>::new(&cx).list().await? {
         if let Some(version) = exported(&record) {
-            let mut summary = Summary::from_version(version)?;
-            summary.description = document::shortened(&summary.description, DESCRIPTION_CHARS_MAX);
+            let mut summary = VersionSummary::from_version(version)?;
+            summary.description = document::truncate(&summary.description, DESCRIPTION_CHARS_MAX);
             entries.push(entry(&record.name, version, summary));
         }
     }
@@ -52,7 +55,7 @@ async fn entries(cx: &Context, entry: fn(&str, &Version, Summary) -> Value) -> R
 }
 
 async fn index(cx: &Context) -> Result<Response> {
-    let entry = |name: &str, version: &Version, summary: Summary| {
+    let entry = |name: &str, version: &Version, summary: VersionSummary| {
         let (kind, url, digest) = match summary.files.len() {
             1 => ("skill-md", format!("{name}/{}", Skill::MAIN_FILE), summary.main_digest),
             _ => ("archive", format!("{name}.zip"), summary.digest),
@@ -70,7 +73,7 @@ async fn index(cx: &Context) -> Result<Response> {
 }
 
 async fn legacy_index(cx: &Context) -> Result<Response> {
-    let entry = |name: &str, _: &Version, summary: Summary| json!({"name": name, "description": summary.description, "files": summary.files});
+    let entry = |name: &str, _: &Version, summary: VersionSummary| json!({"name": name, "description": summary.description, "files": summary.files});
     Ok(Response::json(json!({"skills": entries(cx, entry).await?})))
 }
 
@@ -92,14 +95,14 @@ async fn file(cx: &Context) -> Result<Response> {
         let response = Response::bytes("application/zip", archive.encoded.clone());
         return Ok(response.header("content-disposition", &attachment(requested)));
     };
-    if !Summary::from_version(version)?.files.iter().any(|file| file == path) {
+    if !VersionSummary::from_version(version)?.files.iter().any(|file| file == path) {
         return Err(missing());
     }
-    let (purpose, own, error) = (format!("file {path}"), path.to_owned(), missing());
+    let (purpose, owned_path, error) = (format!("file {path}"), path.to_owned(), missing());
     let extract = move |mut bundle: Bundle| {
-        let file = bundle.files.remove(&own).ok_or(error)?;
+        let file = bundle.files.remove(&owned_path).ok_or(error)?;
         let is_binary = file.base64;
-        Ok(Entry::new(file.decode(&own)?.bytes, is_binary.into()))
+        Ok(Entry::new(file.decode(&owned_path)?.bytes, is_binary.into()))
     };
     let file = resources.derived((&record, version), &purpose, extract).await?;
     // Never a type that a browser would execute.

@@ -230,7 +230,6 @@ impl Store {
         Ok(())
     }
 
-    /// Deregisters a persistent instance.
     pub async fn remove_address(&self, service: &Service, host: &str, port: u16) -> Result<()> {
         let (ip, cluster) = (host.to_owned(), DEFAULT_CLUSTER.to_owned());
         let address = Address { ip, port: port.into(), cluster };

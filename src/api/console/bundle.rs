@@ -59,7 +59,7 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
     let lock = File::create(work.join("lock"))?;
     lock.lock()?;
 
-    unless_current(&work.join("build.stamp"), &sources, || {
+    run_if_changed(&work.join("build.stamp"), &sources, || {
         check_node()?;
         if work.join("src").exists() {
             fs::remove_dir_all(work.join("src"))?;
@@ -69,7 +69,7 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
             fs::create_dir_all(path.parent().unwrap_or(&work))?;
             fs::write(path, content)?;
         }
-        unless_current(&work.join("install.stamp"), &manifests, || {
+        run_if_changed(&work.join("install.stamp"), &manifests, || {
             let install = ["ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
             let options = ["--cache=npm-cache", "--no-update-notifier"];
             run(Command::new("npm").args(install).args(options).current_dir(&work))
@@ -106,19 +106,19 @@ fn target_directory(out_dir: &Path) -> &Path {
 }
 
 /// Runs `step` unless it last succeeded with the same inputs.
-fn unless_current(
+fn run_if_changed(
     stamp: &Path,
     inputs: &Files,
     step: impl FnOnce() -> Result<(), BuildError>,
 ) -> Result<(), BuildError> {
-    let wanted = hash(inputs);
-    if fs::read_to_string(stamp).is_ok_and(|found| found == wanted) {
+    let expected = hash(inputs);
+    if fs::read_to_string(stamp).is_ok_and(|stored| stored == expected) {
         return Ok(());
     }
-    // An interrupted step must not pass for the previous one.
+    // An interrupted step must not leave the previous stamp behind.
     fs::write(stamp, "")?;
     step()?;
-    Ok(fs::write(stamp, wanted)?)
+    Ok(fs::write(stamp, expected)?)
 }
 
 /// Vite needs Node.js 20.19, or 22.12 or later.

@@ -21,12 +21,11 @@ use serde::Deserialize;
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-/// The default product, and its service.
-const PRODUCT: &str = "nacos";
+/// The default product and its service name.
+const DEFAULT_PRODUCT: &str = "nacos";
 const PRODUCT_SERVICE: &str = "nacos.as.default";
 
-/// The default cluster.
-const CLUSTER: &str = "serverlist";
+const DEFAULT_LIST: &str = "serverlist";
 
 /// The port of an address without one.
 const PORT: u16 = 8_848;
@@ -36,12 +35,11 @@ const PORT: u16 = 8_848;
 const ADDRESSES_MAX: usize = 256;
 
 /// The servers in a list are not health-checked.
-const UNCHECKED: &str = r#"{"type":"NONE"}"#;
+const NO_HEALTH_CHECK: &str = r#"{"type":"NONE"}"#;
 
 /// The port for health checks, which are off here: Nacos' default.
 const CHECK_PORT: i64 = 80;
 
-/// Identifies a server list.
 #[derive(Debug, Clone, Copy)]
 struct ListKey<'a> {
     product: &'a str,
@@ -51,15 +49,15 @@ struct ListKey<'a> {
 impl<'a> ListKey<'a> {
     fn from_input(input: &'a Input<'_>) -> Self {
         Self {
-            product: input.get("product").unwrap_or(PRODUCT),
-            cluster: input.get("cluster").unwrap_or(CLUSTER),
+            product: input.get("product").unwrap_or(DEFAULT_PRODUCT),
+            cluster: input.get("cluster").unwrap_or(DEFAULT_LIST),
         }
     }
 
     /// The service that stores the list.
     fn service(self) -> Name {
         let service = match self.product {
-            PRODUCT => PRODUCT_SERVICE.to_owned(),
+            DEFAULT_PRODUCT => PRODUCT_SERVICE.to_owned(),
             product => format!("nacos.as.{product}"),
         };
         Name { namespace: String::new(), group: String::new(), service }
@@ -85,7 +83,6 @@ impl<'a> ListKey<'a> {
     }
 }
 
-/// Result of looking up a list.
 #[derive(Debug, PartialEq, Eq)]
 enum ListLookup {
     /// One line per server; empty if all were removed.
@@ -94,12 +91,11 @@ enum ListLookup {
     NoCluster,
 }
 
-/// The name does not exist, or is not a valid name.
-fn is_unknown(refused: &CallError) -> bool {
-    matches!(refused.reason, ErrorKind::Invalid | ErrorKind::NotFound)
+/// Whether the name does not exist or is invalid.
+fn is_unknown(error: &CallError) -> bool {
+    matches!(error.reason, ErrorKind::Invalid | ErrorKind::NotFound)
 }
 
-/// The fields of an instance that are needed.
 #[derive(Debug, Deserialize)]
 struct Server<'a> {
     #[serde(borrow)]
@@ -114,20 +110,25 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
         ListLookup::NoProduct if is_in_context_path(api, input) => {
             Ok(api.not_found(&input.method, input.path))
         }
-        found => key.respond(found),
+        lookup => key.respond(lookup),
     }
 }
 
 /// Whether the path is under the context path, so that the product is really the context path.
 fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
-    let below = input.path.strip_prefix(&*api.info.context_path);
-    !api.info.context_path.is_empty() && below.is_some_and(|below| below.starts_with('/'))
+    let suffix = input.path.strip_prefix(&*api.info.context_path);
+    !api.info.context_path.is_empty() && suffix.is_some_and(|suffix| suffix.starts_with('/'))
 }
 
 /// `/serverlist`: the list of the default product and cluster, or else the members of this node's
 /// cluster.
 pub(super) async fn default_list(api: &Api, input: &Input<'_>) -> Outcome {
-    let servers = match lookup_list(api, ListKey { product: PRODUCT, cluster: CLUSTER }).await? {
+    let servers = match lookup_list(
+        api,
+        ListKey { product: DEFAULT_PRODUCT, cluster: DEFAULT_LIST },
+    )
+    .await?
+    {
         ListLookup::Servers(servers) if !servers.is_empty() => servers,
         _ => cluster::addresses(api, input).into_iter().map(|address| address + "\n").collect(),
     };
@@ -152,7 +153,7 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
     };
     let json = match result {
         Ok(hosts) => hosts,
-        Err(refused) if !is_unknown(&refused) => return Err(refused),
+        Err(error) if !is_unknown(&error) => return Err(error),
         Err(_) if product_exists(api, key).await? => return Ok(ListLookup::NoCluster),
         Err(_) => return Ok(ListLookup::NoProduct),
     };
@@ -171,8 +172,8 @@ async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> 
     let call = Call::Service { name: key.service(), with_instances: false };
     match api.call_shard(call).await {
         Ok(_) => Ok(true),
-        Err(refused) if is_unknown(&refused) => Ok(false),
-        Err(refused) => Err(refused),
+        Err(error) if is_unknown(&error) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
@@ -220,14 +221,14 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
 async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
     let (name, settings) = (key.service(), Settings::default());
     match api.call_write(Call::Create { name, settings, ephemeral: false }).await {
-        Err(refused) if refused.code != Code::ServiceAlreadyExist => return Err(refused),
+        Err(error) if error.code != Code::ServiceAlreadyExist => return Err(error),
         _ => {}
     }
     let cluster = Cluster {
         name: key.cluster.to_owned(),
         check_port: CHECK_PORT,
         use_instance_port: true,
-        checker: UNCHECKED.to_owned(),
+        checker: NO_HEALTH_CHECK.to_owned(),
         metadata: String::new(),
     };
     api.call_write(Call::SetCluster { name: key.service(), cluster }).await
@@ -301,7 +302,7 @@ mod tests {
 
     #[test]
     fn parses_addresses_with_default_port() {
-        for (text, shown) in [
+        for (text, expected) in [
             ("10.0.0.1", Some("10.0.0.1:8848")),
             ("10.0.0.1:1", Some("10.0.0.1:1")),
             ("fe80::1", Some("[fe80::1]:8848")),
@@ -318,7 +319,7 @@ mod tests {
             ("10.0.0.1 10.0.0.2", None),
         ] {
             let address = address(text).map(|(ip, port)| std::net::SocketAddr::new(ip, port));
-            assert_eq!(address.map(|address| address.to_string()).as_deref(), shown, "{text}");
+            assert_eq!(address.map(|address| address.to_string()).as_deref(), expected, "{text}");
         }
     }
 }

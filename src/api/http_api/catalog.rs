@@ -8,7 +8,7 @@ use super::route::Version;
 use super::service::{fetch, hide_passwords};
 use super::service_detail::ServiceForm;
 use super::service_pattern::{self, ServicePattern};
-use super::top::Top;
+use super::top::TopK;
 use super::{Api, CallError, Outcome};
 use super::{memory, response};
 use bytes::Bytes;
@@ -33,8 +33,8 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let (page_no, page_size) = input.page(20, PAGE_SIZE_MAX)?;
     let with_instances = input.flag("withInstances")?.unwrap_or(false);
-    let skips = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
-    let skips_empty = input.flag(skips)?.unwrap_or(false);
+    let skip_param = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
+    let skips_empty = input.flag(skip_param)?.unwrap_or(false);
     let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
     let case = match input.flag("ignoreCase")? {
         Some(true) => Case::Insensitive,
@@ -89,7 +89,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     lines.push(b']');
     Ok(match (version, with_instances) {
         (Version::V3, _) => response::page(count, page_no, page_size, &lines),
-        (_, true) => response::json_of(version, lines.into()),
+        (_, true) => response::versioned_json(version, lines.into()),
         (_, false) => list_with_count(version, count, "serviceList", &lines),
     })
 }
@@ -106,7 +106,7 @@ async fn by_health(
     (skipped, size): (usize, usize),
 ) -> Result<(usize, Vec<ServiceKey>), CallError> {
     let namespace = if name.namespace.trim().is_empty() { PUBLIC } else { &name.namespace };
-    let (mut found, mut count) = (Top::new(skipped.saturating_add(size)), 0);
+    let (mut top, mut count) = (TopK::new(skipped.saturating_add(size)), 0);
     for core in api.core_query.cores() {
         let mut next = Some(0);
         while let Some(from) = next {
@@ -131,11 +131,11 @@ async fn by_health(
             });
             for row in matches {
                 count += 1;
-                found.push((unhealthy && row.healthy > 0 && row.any_enabled, ByName(row.service)));
+                top.push((unhealthy && row.healthy > 0 && row.any_enabled, ByName(row.service)));
             }
         }
     }
-    let page = found.into_page(skipped).await;
+    let page = top.into_page(skipped).await;
     Ok((count, page.into_iter().map(|(_, ByName(service))| service).collect()))
 }
 
@@ -187,7 +187,7 @@ async fn encode_services(
                     bytes += line.len();
                     lines.push(line);
                 }
-                Err(refused) if refused.reason == ErrorKind::Busy => return Err(refused),
+                Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 _ => {}
             }
         }
@@ -201,13 +201,13 @@ fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> su
     out.extend_from_slice(format!(",\"{key}\":").as_bytes());
     out.extend_from_slice(list);
     out.push(b'}');
-    response::json_of(version, Bytes::from(out))
+    response::versioned_json(version, Bytes::from(out))
 }
 
 /// `/catalog/service`.
 pub(super) async fn service(api: &Api, input: &Input<'_>) -> Outcome {
     let json = fetch(api, input, ServiceForm::Catalog).await?;
-    Ok(response::json_of(input.version, json.into()))
+    Ok(response::versioned_json(input.version, json.into()))
 }
 
 /// v3's console: one page of a service's instances, of all clusters or of one.
@@ -234,10 +234,10 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
     let (view, filter) = match api.view(call).await {
-        Err(refused) if refused.reason == ErrorKind::NotFound && input.version == Version::V2 => {
+        Err(error) if error.reason == ErrorKind::NotFound && input.version == Version::V2 => {
             return Ok(list_with_count(input.version, 0, key, b"[]"));
         }
-        found => found?,
+        result => result?,
     };
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);

@@ -83,13 +83,12 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .search()
         .takes(&["ip! port!:i"])
-        .legacy(Get, "/v1/ns/operator/distro/client", Admin, FREE)
-        .legacy(Get, "/v1/ns/ops/distro/client", Admin, FREE)
+        .legacy(Get, "/v1/ns/operator/distro/client", Admin, NO_PERMISSION)
+        .legacy(Get, "/v1/ns/ops/distro/client", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/client/distro", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
 ];
 
-/// Rejects a list that exceeds the row limit.
 fn check_row_limit(api: &Api, rows: usize) -> Result<(), CallError> {
     if rows <= LIST_ROWS_MAX {
         return memory::check_collected(rows);
@@ -135,14 +134,14 @@ async fn list(api: &Api) -> Result<Document, CallError> {
 
 async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
-    let found = find::client(api, id, input.version).await?;
+    let client = find::client(api, id, input.version).await?;
     let mut detail = json!({
         "clientId": id,
-        "ephemeral": !matches!(found, ClientData::Persistent(_)),
-        "lastUpdatedTime": found.active_ms(),
+        "ephemeral": !matches!(client, ClientData::Persistent(_)),
+        "lastUpdatedTime": client.active_ms(),
         "clientType": "ipPort",
     });
-    let extra = match (&found, input.version) {
+    let extra = match (&client, input.version) {
         (ClientData::Connection(row), version) => {
             let port = match version {
                 Version::V3 => json!(row.remote_port),
@@ -285,10 +284,9 @@ pub(super) fn distro(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
     input.required_int("port")?;
     let body = json!({ "responsibleServer": input.local.to_string() });
-    Ok(response::json_of(input.version, body.to_string().into()))
+    Ok(response::versioned_json(input.version, body.to_string().into()))
 }
 
-/// The error for an unknown client id.
 fn unknown_client(id: &str, version: Version) -> CallError {
     let id = response::echoed(id);
     let text = match version {

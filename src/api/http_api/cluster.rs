@@ -132,7 +132,6 @@ fn members(api: &Api, input: &Input<'_>) -> Vec<Node> {
     members.iter().map(to_node).collect()
 }
 
-/// This node in Nacos' format.
 fn local_node(api: &Api, input: &Input<'_>) -> Value {
     let all = members(api, input);
     let snapshot = api.info.members.snapshot();
@@ -151,7 +150,6 @@ pub(super) fn raft_address(address: &str) -> String {
     format!("{host}:{}", port.saturating_sub(RAFT_PORT_OFFSET))
 }
 
-/// A member in Nacos' format.
 fn node_json(all: &[Node], at: usize) -> Value {
     let Node { address, state, is_voter, .. } = &all[at];
     let (ip, port) = host_and_port(address);
@@ -200,8 +198,8 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
         address.starts_with(prefix)
             && state_filter.as_ref().is_none_or(|state_filter| state_filter == state)
     };
-    let found: Vec<Value> = (0..all.len()).filter(matches).map(|at| node_json(&all, at)).collect();
-    Ok(enveloped(input, &found.into()))
+    let nodes: Vec<Value> = (0..all.len()).filter(matches).map(|at| node_json(&all, at)).collect();
+    Ok(enveloped(input, &nodes.into()))
 }
 
 /// All members, or only the healthy ones. Each has the fields of Nacos 1.0 to 1.2 besides those of
@@ -209,7 +207,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
 fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
-    let found = (0..all.len()).filter(|at| !only_healthy || all[*at].state == "UP").map(|at| {
+    let entries = (0..all.len()).filter(|at| !only_healthy || all[*at].state == "UP").map(|at| {
         let mut server = node_json(&all, at);
         server["servePort"] = server["port"].clone();
         server["key"] = server["address"].clone();
@@ -218,7 +216,7 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
         server["weight"] = 1.into();
         server
     });
-    let servers = json!({ "servers": found.collect::<Vec<_>>() });
+    let servers = json!({ "servers": entries.collect::<Vec<_>>() });
     Ok(reply::json(StatusCode::OK, servers.to_string()))
 }
 
@@ -254,7 +252,7 @@ fn lookup(input: &Input<'_>) -> Outcome {
             "required parameter 'type' is missing",
         )
     })?;
-    let refused = if ["file", "address-server"].contains(&kind) {
+    let error = if ["file", "address-server"].contains(&kind) {
         CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, STANDALONE)
     } else {
         let kind = response::echoed(kind);
@@ -263,7 +261,7 @@ fn lookup(input: &Input<'_>) -> Outcome {
         CallError::invalid(text)
     };
     match input.version {
-        Version::V1 => Ok(response::rest_failure(500, &refused.text)),
-        Version::V2 | Version::V3 => Err(refused),
+        Version::V1 => Ok(response::rest_failure(500, &error.text)),
+        Version::V2 | Version::V3 => Err(error),
     }
 }

@@ -45,7 +45,6 @@ use nacre_transport::http1::reply::{self, Reply};
 pub(super) use permits::Permits;
 pub(super) use routes::OPERATIONS;
 
-/// The error of a config handler.
 enum HandlerError {
     Rejected(CallError),
     /// A complete response, in the format of Nacos' web framework.
@@ -53,8 +52,8 @@ enum HandlerError {
 }
 
 impl From<CallError> for HandlerError {
-    fn from(refused: CallError) -> Self {
-        HandlerError::Rejected(refused)
+    fn from(error: CallError) -> Self {
+        HandlerError::Rejected(error)
     }
 }
 
@@ -71,7 +70,7 @@ impl IntoOutcome for HandlerResult {
         match self {
             Ok(reply) => Ok(reply),
             Err(HandlerError::Response(reply)) => Ok(*reply),
-            Err(HandlerError::Rejected(refused)) => Err(format_rejection(refused, input.version)),
+            Err(HandlerError::Rejected(error)) => Err(format_rejection(error, input.version)),
         }
     }
 }
@@ -166,7 +165,7 @@ fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
 fn check_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
     match api.gone_response(Label::Console, input.path) {
         None => Ok(()),
-        Some(gone) => Err(HandlerError::Response(Box::new(gone))),
+        Some(reply) => Err(HandlerError::Response(Box::new(reply))),
     }
 }
 
@@ -255,7 +254,7 @@ fn author(input: &Input<'_>) -> WriteSource {
 
 /// `true` in the envelope of the version.
 fn done(version: Version) -> Reply {
-    response::json_of(version, bytes::Bytes::from_static(b"true"))
+    response::versioned_json(version, bytes::Bytes::from_static(b"true"))
 }
 
 /// The result of a replicated command.

@@ -31,9 +31,6 @@ pub use service_problems::ProblemCache;
 use std::collections::BTreeSet;
 
 /// Executes a query on this node.
-///
-/// # Errors
-/// A core does not answer.
 async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
     match query {
         NodeQuery::Health { service, places } => health::local_health(api, service, places).await,

@@ -112,7 +112,8 @@ fn find(path: &str) -> Option<(usize, &str)> {
     })
 }
 
-/// Handles a request that no Nacos route matches. Sets `number` to its route's, for the metrics.
+/// Handles a request that no Nacos route matches. Sets `number` to the route's index in the
+/// metrics.
 pub(super) async fn serve(
     api: &Api,
     conn: ConnectionInfo,

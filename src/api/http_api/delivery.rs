@@ -12,7 +12,7 @@ use nacre_shards::message::inspection::{
 use nacre_shards::validate::call::key_of;
 use serde_json::{Value, json};
 
-/// Clients listed; all are counted.
+/// Maximum number of clients listed; all are counted.
 const ROWS_MAX: usize = 100;
 
 /// The clients of one topic on all cores of this node.
@@ -26,8 +26,8 @@ struct Delivery {
     /// behind compares its listeners with an old version.
     md5: Option<String>,
     /// Outdated clients, which are listed first.
-    behind: Vec<Value>,
-    others: Vec<Value>,
+    outdated: Vec<Value>,
+    current: Vec<Value>,
 }
 
 /// The listeners of a config: `/v3/console/cs/config/delivery`.
@@ -93,9 +93,9 @@ impl Delivery {
         self.clients += 1;
         self.newest += usize::from(has_newest);
         let last = client.pushes.last();
-        let took = last.filter(|push| push.outcome == Pushed::Acknowledged);
-        self.slowest_ms = self.slowest_ms.max(took.map_or(0, |push| push.after_ms));
-        let rows = if has_newest { &mut self.others } else { &mut self.behind };
+        let acknowledged = last.filter(|push| push.outcome == Pushed::Acknowledged);
+        self.slowest_ms = self.slowest_ms.max(acknowledged.map_or(0, |push| push.after_ms));
+        let rows = if has_newest { &mut self.current } else { &mut self.outdated };
         if rows.len() < ROWS_MAX {
             rows.push(json!({
                 "clientId": client.id,
@@ -104,7 +104,7 @@ impl Delivery {
                 "hasNewest": has_newest,
                 "state": state(client),
                 "pushedTime": last.map(|push| push.unix_ms),
-                "acknowledgedAfterMs": took.map(|push| push.after_ms),
+                "acknowledgedAfterMs": acknowledged.map(|push| push.after_ms),
             }));
         }
     }
@@ -113,16 +113,17 @@ impl Delivery {
 fn state(client: &SubscriberTrace) -> &'static str {
     match client.stage {
         _ if client.congested => "does not read",
-        PushStage::Asked => "subscribing",
-        PushStage::Answered | PushStage::Settled => "settled",
+        PushStage::Requested => "subscribing",
+        PushStage::Responded | PushStage::Settled => "settled",
         PushStage::Waiting { .. } => "told",
-        PushStage::Repeats { .. } => "told again soon",
+        PushStage::Scheduled { .. } => "told again soon",
         PushStage::Withheld => "lacks the right",
     }
 }
 
-fn delivery_response(found: Delivery) -> super::Reply {
-    let Delivery { clients, newest, slowest_ms, polls, md5, behind, others } = found;
+fn delivery_response(delivery: Delivery) -> super::Reply {
+    let Delivery { clients, newest, slowest_ms, polls, md5, outdated: behind, current: others } =
+        delivery;
     let rows: Vec<Value> = behind.into_iter().chain(others).take(ROWS_MAX).collect();
     let all = json!({
         "clients": clients,

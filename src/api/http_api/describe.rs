@@ -29,7 +29,6 @@ pub(super) fn openapi_response(api: &Api) -> Reply {
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
 }
 
-/// The type of a parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParamType {
     Text,
@@ -39,19 +38,16 @@ pub enum ParamType {
     File,
 }
 
-/// Where a parameter is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParamLocation {
     /// In the query; a form also works.
     Query,
-    /// In the path.
     Path,
     Header,
     /// In the form; the query also works.
     Form,
 }
 
-/// One parameter of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parameter {
     pub name: &'static str,
@@ -79,7 +75,6 @@ impl Parameter {
     }
 }
 
-/// The input of a route.
 #[derive(Debug, Clone, Default)]
 pub struct RouteInput {
     pub parameters: Vec<Parameter>,
@@ -89,12 +84,12 @@ pub struct RouteInput {
 
 /// The input of a route, in the order in which it is read.
 pub fn route_input(route: &Route) -> RouteInput {
-    let mut taken = RouteInput::default();
+    let mut input = RouteInput::default();
     let braced = |part: &'static str| part.strip_prefix('{')?.strip_suffix('}');
     for name in route.path.split('/').filter_map(braced) {
         let name = name.trim_start_matches('*');
         let location = ParamLocation::Path;
-        taken.parameters.push(Parameter { name, location, kind: ParamType::Text, required: true });
+        input.parameters.push(Parameter { name, location, kind: ParamType::Text, required: true });
     }
     let version = ['1', '2', '3'][route.version() as usize];
     let words = route.operation.parameters.iter().flat_map(|words| words.split_whitespace());
@@ -104,14 +99,14 @@ pub fn route_input(route: &Route) -> RouteInput {
     };
     for word in words.filter_map(in_version) {
         match word {
-            "{}" => taken.json = true,
+            "{}" => input.json = true,
             word => {
                 let parameter = Parameter::parse(word);
-                if taken.parameters.iter().all(|known| known.name != parameter.name) {
-                    taken.parameters.push(parameter);
+                if input.parameters.iter().all(|existing| existing.name != parameter.name) {
+                    input.parameters.push(parameter);
                 }
             }
         }
     }
-    taken
+    input
 }

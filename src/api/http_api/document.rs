@@ -1,7 +1,7 @@
 //! JSON responses whose size grows with the data. They are encoded one chunk at a time, while they
 //! are sent.
 
-use super::unsent::Unsent;
+use super::unsent::UnsentBytes;
 use super::{CallError, Outcome};
 use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
@@ -96,7 +96,7 @@ impl Document {
     /// # Errors
     /// 503: there is no memory to keep the document until it is read.
     pub fn into_reply(mut self, deadline: Option<&DeadlineExtension>) -> Outcome {
-        let mut unsent = Unsent::default();
+        let mut unsent = UnsentBytes::default();
         unsent.resize(self.held_bytes)?;
         let first = self.next_chunk();
         if self.parts.is_empty() {
@@ -119,7 +119,7 @@ impl Document {
     /// # Errors
     /// 503: there is no memory for it.
     pub async fn into_bytes(mut self) -> Result<Bytes, CallError> {
-        let (mut out, mut unsent) = (Vec::new(), Unsent::default());
+        let (mut out, mut unsent) = (Vec::new(), UnsentBytes::default());
         while !self.parts.is_empty() {
             cooperate().await;
             let chunk = self.next_chunk();
@@ -139,7 +139,7 @@ impl Document {
         out.into()
     }
 
-    /// Writes the beginning of a part, and puts its rest back.
+    /// Writes the start of a part, and requeues the remainder.
     fn write(&mut self, part: Part, out: &mut Vec<u8>) {
         match part {
             Part::Text(text) => out.extend_from_slice(&text),
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_element_is_split_into_chunks() {
+    fn large_element_is_split_into_chunks() {
         let item = json!({ "content": "é\n\"中".repeat(CHUNK_BYTES) });
         let document =
             || Document::default().array([item.clone()], Some).with_largest_item(1 << 20);

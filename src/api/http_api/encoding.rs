@@ -35,7 +35,6 @@ pub fn decode_body_bom(body: &Bytes) -> Bytes {
     }
 }
 
-/// Why a file is not text.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TextError {
     #[error("line {line} is not UTF-8: save it as UTF-8")]
@@ -44,10 +43,6 @@ pub enum TextError {
     Nul { line: usize },
 }
 
-/// Decodes a file.
-///
-/// # Errors
-/// It is not text; the message names the line and the reason.
 pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let text = match decode_bom(bytes) {
         Cow::Borrowed(bytes) => std::str::from_utf8(bytes).map(Cow::Borrowed),

@@ -39,7 +39,7 @@ pub struct HttpRequest<'a> {
     pub is_anonymous: bool,
 }
 
-/// What a handler needs of its core; cheap to clone.
+/// The per-core state that a handler needs; cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Backend {
     pub tables: Arc<Tables>,
@@ -55,7 +55,6 @@ impl Backend {
         &self.info.config
     }
 
-    /// Whether configs are in an external database.
     pub fn has_database(&self) -> bool {
         self.info.database.is_some()
     }
@@ -112,7 +111,7 @@ pub fn handler(
 ) -> Handler {
     let handler: Box<BoxedHandler> = Box::new(move |api, input| {
         let is_anonymous = requirement == Requirement::Nothing
-            || input.claims.is_none() && permissions::guards(api, scope);
+            || input.claims.is_none() && permissions::requires_auth(api, scope);
         let reply = serve(HttpRequest { backend: api.backend(), input, is_anonymous });
         Box::pin(async move {
             let reply = reply.await;

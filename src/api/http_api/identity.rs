@@ -44,7 +44,7 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
         // The token must be bound to the new row. The password is cached by now.
         login = issue().await.map_err(denial_rejection)?;
         if !login.is_stored {
-            check_spelling(api, &login.user)?;
+            check_case_conflict(api, &login.user)?;
         }
     }
     Ok(login_reply(&login))
@@ -52,7 +52,7 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Rejects an LDAP user whose row could not be created because the database ignores case in user
 /// names. Such a user could never be given a role.
-fn check_spelling(api: &Api, user: &str) -> Result<(), CallError> {
+fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
     let (all, lower) = (api.authenticator.identities().load_full(), user.to_lowercase());
     let Some((other, _)) =
         all.users().find(|(name, _)| *name != user && name.to_lowercase() == lower)
@@ -122,7 +122,7 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
     match propose(api, IdentityChange::FirstAdministrator { hash: Secret(&hash) }).await {
         Ok(()) => {
             let body = json!({ "username": FIRST_ADMINISTRATOR, "password": chosen });
-            Ok(response::json_of(input.version, body.to_string().into()))
+            Ok(response::versioned_json(input.version, body.to_string().into()))
         }
         Err(rejection) if rejection.reason == ErrorKind::Conflict => {
             Ok(admin_exists(input.version))
@@ -169,7 +169,7 @@ pub(super) async fn users(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-/// Changes one's own password, or any for an administrator.
+/// Changes the caller's own password, or any user's if the caller is an administrator.
 async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.required("username")?;
     if let Some(claims) = &input.claims
@@ -248,11 +248,11 @@ pub(super) fn role_list(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) fn role_search(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("role")?;
     let all = api.authenticator.identities().load_full();
-    let mut found: Vec<&str> = all.roles().map(|(role, _)| role).collect();
-    found.retain(|role| role.contains(part));
-    found.sort_unstable();
-    found.dedup();
-    Ok(names(input, found.into_iter()))
+    let mut roles: Vec<&str> = all.roles().map(|(role, _)| role).collect();
+    roles.retain(|role| role.contains(part));
+    roles.sort_unstable();
+    roles.dedup();
+    Ok(names(input, roles.into_iter()))
 }
 
 /// `/auth/permission`, `/auth/permissions`.
@@ -278,7 +278,7 @@ pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
             "add permission ok!",
         ),
         Method::DELETE => (
-            IdentityChange::RemovePermission { role, resource, rights: actions },
+            IdentityChange::RemovePermission { role, resource, action: actions },
             "delete permission ok!",
         ),
         _ => return Err(unsupported_method()),
@@ -356,12 +356,12 @@ fn page(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item = Value
         "pagesAvailable": total.div_ceil(filter.size),
         "pageItems": items,
     });
-    response::json_of(input.version, page.to_string().into())
+    response::versioned_json(input.version, page.to_string().into())
 }
 
 fn names<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> Reply {
     let names: Vec<&str> = names.take(PAGE_ENTRIES_MAX).collect();
-    response::json_of(input.version, json!(names).to_string().into())
+    response::versioned_json(input.version, json!(names).to_string().into())
 }
 
 /// Wraps the text in the envelope of the version.
@@ -394,19 +394,19 @@ async fn hash(api: &Api, password: &str) -> Result<String, CallError> {
 
 /// Writes a change to the replicated log. When this returns, every core sees the change.
 async fn propose(api: &Api, change: IdentityChange<'_>) -> Result<(), CallError> {
-    let put = async |command| match api.call_shard(Call::Propose(command)).await? {
+    let submit = async |command| match api.call_shard(Call::Propose(command)).await? {
         CallResult::Proposed(Ok(answer)) => Ok(answer),
-        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
+        CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
         other => Err(super::unexpected(&other)),
     };
-    match Box::pin(crate::ownership::commit(&api.tables, change, &put)).await? {
+    match Box::pin(crate::ownership::commit(&api.tables, change, &submit)).await? {
         answer::CommandReply::Done { .. } | answer::CommandReply::Lock(_) => Ok(()),
-        answer::CommandReply::Rejected(refused) => {
-            let reason = match refused.code {
+        answer::CommandReply::Rejected(rejection) => {
+            let reason = match rejection.code {
                 Code::Conflict => ErrorKind::Conflict,
                 _ => ErrorKind::Invalid,
             };
-            Err(CallError::new(reason, Code::ParameterValidateError, refused.text))
+            Err(CallError::new(reason, Code::ParameterValidateError, rejection.text))
         }
     }
 }

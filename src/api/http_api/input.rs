@@ -39,7 +39,6 @@ pub struct Input<'a> {
     pub agent: &'a str,
     /// The server's address that the client connected to.
     pub local: std::net::SocketAddr,
-    /// The `accept` header.
     pub accept: Option<&'a str>,
     pub method: Method,
     pub headers: &'a HeaderMap,
@@ -49,7 +48,7 @@ pub struct Input<'a> {
     pub claims: Option<Rc<Claims>>,
     /// The namespaces that the policy service allows, for operations that access more than the
     /// resource they name.
-    pub reach: NamespaceAccess,
+    pub namespace_access: NamespaceAccess,
 }
 
 impl Input<'_> {
@@ -64,9 +63,6 @@ impl Input<'_> {
     }
 
     /// Parses the body as a JSON object.
-    ///
-    /// # Errors
-    /// It is not an object, or a member has the wrong type.
     pub fn object<T: DeserializeOwned>(&self) -> Result<T, CallError> {
         let invalid = |reason: &dyn Display| {
             let text = format!("the body is not a JSON object: {reason}");
@@ -86,7 +82,6 @@ impl Input<'_> {
         Tenant::new(user, namespace.unwrap_or_default())
     }
 
-    /// A file of a multipart body.
     pub fn file(&self, name: &str) -> Option<&Part> {
         self.files.iter().find(|part| part.name == name)
     }
@@ -111,9 +106,6 @@ impl Input<'_> {
     }
 
     /// A header that is present and not blank.
-    ///
-    /// # Errors
-    /// It is not text.
     pub fn header(&self, name: &str) -> Result<Option<&str>, CallError> {
         let Some(value) = self.headers.get(name) else { return Ok(None) };
         let text = value.to_str();
@@ -122,7 +114,6 @@ impl Input<'_> {
         Ok(Some(text).filter(|text| !text.trim().is_empty()))
     }
 
-    /// A parameter that must be present.
     pub fn required(&self, name: &str) -> Result<&str, CallError> {
         self.get(name).ok_or_else(|| missing(name, self.version))
     }
@@ -224,7 +215,6 @@ impl Input<'_> {
     }
 }
 
-/// The error for a required parameter that is absent.
 pub fn missing(name: &str, version: Version) -> CallError {
     let text = match version {
         Version::V1 => format!("Param '{name}' is required."),
@@ -269,22 +259,22 @@ mod tests {
             headers: Box::leak(Box::default()),
             forwarded: false,
             claims: None,
-            reach: NamespaceAccess::default(),
+            namespace_access: NamespaceAccess::default(),
         }
     }
 
     fn name(query: &'static str, version: Version) -> Result<(String, String), String> {
-        let name = input(query, version).name().map_err(|refused| refused.text.into_owned())?;
+        let name = input(query, version).name().map_err(|error| error.text.into_owned())?;
         Ok((name.group, name.service))
     }
 
     #[test]
     fn names_may_be_grouped_in_v1_only() {
-        let of = |group: &str, service: &str| Ok((group.to_owned(), service.to_owned()));
-        assert_eq!(name("serviceName=s", Version::V1), of("", "s"));
-        assert_eq!(name("serviceName=g%40%40s&groupName=x", Version::V1), of("g", "s"));
-        assert_eq!(name("serviceName=s&groupName=x", Version::V1), of("x", "s"));
-        assert_eq!(name("serviceName=g@@s", Version::V3), of("", "g@@s"));
+        let expected = |group: &str, service: &str| Ok((group.to_owned(), service.to_owned()));
+        assert_eq!(name("serviceName=s", Version::V1), expected("", "s"));
+        assert_eq!(name("serviceName=g%40%40s&groupName=x", Version::V1), expected("g", "s"));
+        assert_eq!(name("serviceName=s&groupName=x", Version::V1), expected("x", "s"));
+        assert_eq!(name("serviceName=g@@s", Version::V3), expected("", "g@@s"));
         for (query, text) in [
             ("", "Param 'serviceName' is required."),
             ("serviceName=%20", "Param 'serviceName' is required."),
@@ -300,17 +290,17 @@ mod tests {
 
     #[test]
     fn parses_flags_and_numbers_and_rejects_invalid_ones() {
-        let given = input("a=True&b=0&c=maybe&d=&n=12&m=1.5&w=0.5&x=99999999999", Version::V1);
-        assert_eq!(given.flag("a"), Ok(Some(true)));
-        assert_eq!(given.flag("b"), Ok(Some(false)));
-        assert_eq!(given.flag("d"), Ok(None));
-        assert!(given.flag("c").is_err());
-        assert_eq!(given.integer("n", 0), Ok(12));
-        assert_eq!(given.integer("d", 7), Ok(7));
-        assert_eq!(given.double("w"), Ok(Some(0.5)));
+        let params = input("a=True&b=0&c=maybe&d=&n=12&m=1.5&w=0.5&x=99999999999", Version::V1);
+        assert_eq!(params.flag("a"), Ok(Some(true)));
+        assert_eq!(params.flag("b"), Ok(Some(false)));
+        assert_eq!(params.flag("d"), Ok(None));
+        assert!(params.flag("c").is_err());
+        assert_eq!(params.integer("n", 0), Ok(12));
+        assert_eq!(params.integer("d", 7), Ok(7));
+        assert_eq!(params.double("w"), Ok(Some(0.5)));
         for wrong in ["m", "x", "c"] {
-            let refused = given.integer(wrong, 0).unwrap_err();
-            assert!(refused.text.starts_with("For input string: "), "{}", refused.text);
+            let error = params.integer(wrong, 0).unwrap_err();
+            assert!(error.text.starts_with("For input string: "), "{}", error.text);
         }
     }
 
@@ -327,8 +317,8 @@ mod tests {
         ] {
             assert_eq!(input(query, version).page(20, 500).ok(), page, "{query} {version:?}");
         }
-        let refused = input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
+        let error = input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
         let text = "Required parameter 'pageNo' should be positive integer, current is -1";
-        assert_eq!((refused.reason, &*refused.text), (ErrorKind::Invalid, text));
+        assert_eq!((error.reason, &*error.text), (ErrorKind::Invalid, text));
     }
 }

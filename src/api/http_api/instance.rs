@@ -93,7 +93,7 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V2 => host.write_detail("serviceName", &grouped, &mut out),
         Version::V3 => _ = host.write(&grouped, &mut out),
     }
-    Ok(response::json_of(input.version, out.into()))
+    Ok(response::versioned_json(input.version, out.into()))
 }
 
 /// SDKs do not check readiness, but they try the next server after a 503. Other callers may want to
@@ -113,7 +113,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let call = Call::List { name, clusters, healthy_only, needs: MustExist::Nothing, poller };
     let quirks = Quirks::new(input.agent);
     let list = api.instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
-    Ok(response::json_of(input.version, list))
+    Ok(response::versioned_json(input.version, list))
 }
 
 /// The UDP address for notifications of a 1.x client: the given port at the request's source
@@ -127,11 +127,11 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
         let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
         CallError { plain: true, ..CallError::invalid(text) }
     })?;
-    let wants = port > 0 && validate::call::accepts_datagrams(input.agent);
+    let wants_udp = port > 0 && validate::call::accepts_datagrams(input.agent);
     let user = input.claims.as_ref().map(|claims| Box::new(claims.user.clone()));
     let agent = &input.agent[..input.agent.floor_char_boundary(limits::AGENT_BYTES_MAX)];
     let to = SocketAddr::new(input.source, port);
-    Ok(wants.then(|| Poller { to, user, agent: agent.into() }))
+    Ok(wants_udp.then(|| Poller { to, user, agent: agent.into() }))
 }
 
 /// v3 client: the hosts only, of the default cluster unless another is given.
@@ -142,7 +142,7 @@ pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let call =
         Call::List { name, clusters, healthy_only: false, needs: MustExist::Nothing, poller: None };
     let hosts = api.instances(call, |view, filter| view.hosts_body(filter, true)).await?;
-    Ok(response::json_of(input.version, hosts))
+    Ok(response::versioned_json(input.version, hosts))
 }
 
 /// v3 administrator: includes disabled instances, of the default cluster unless another is given.
@@ -154,11 +154,11 @@ pub(super) async fn all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let (needs, poller) = (MustExist::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
     let hosts = api.instances(call, |view, filter| view.hosts_body(filter, false)).await?;
-    Ok(response::json_of(input.version, hosts))
+    Ok(response::versioned_json(input.version, hosts))
 }
 
 /// v3 client: registers an instance, or with `heartBeat=true` sends a heartbeat without its data.
-pub(super) async fn client(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn client_register(api: &Api, input: &Input<'_>) -> Outcome {
     if !input.flag("heartBeat")?.unwrap_or(false) {
         return register(api, input).await;
     }
@@ -171,7 +171,7 @@ pub(super) async fn client(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-pub(super) async fn beat(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let cluster = input.either("clusterName", "cluster").unwrap_or_default().to_owned();
     let parsed = match input.get("beat") {
@@ -216,9 +216,9 @@ fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
 }
 
 /// JSON without an envelope in every version.
-fn heartbeat_response(api: &Api, answer: &CallResult) -> Reply {
+fn heartbeat_response(api: &Api, result: &CallResult) -> Reply {
     let switches = api.tables.switches().load();
-    let (interval_ms, code) = match answer {
+    let (interval_ms, code) = match result {
         CallResult::Heartbeat { interval_ms } => (*interval_ms, Code::NamingOk),
         _ => {
             let interval_ms = u32::try_from(switches.client_beat_interval_ms);
@@ -236,7 +236,7 @@ fn heartbeat_response(api: &Api, answer: &CallResult) -> Reply {
 }
 
 /// Adds the keys of `metadata` to instances, or removes them (`http-api.md` 3.1).
-pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: EditMode) -> Outcome {
+pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) -> Outcome {
     let name = input.name()?;
     input.required("metadata")?;
     let metadata = input.metadata()?.unwrap_or_default();
@@ -266,7 +266,7 @@ pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: EditMode) ->
         let edit = Edit { metadata: Some(metadata), ..Edit::default() };
         api.call_write(Call::EditMany { name, instances: addresses, edit, mode }).await?;
     }
-    Ok(response::json_of(input.version, out.into()))
+    Ok(response::versioned_json(input.version, out.into()))
 }
 
 /// The addresses in the `instances` parameter; empty for all instances.
@@ -292,7 +292,7 @@ pub(super) fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, Ca
 pub(super) async fn health(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy = match input.flag("healthy")? {
         None => input.flag("valid")?,
-        given => given,
+        value => value,
     };
     let healthy = healthy.ok_or_else(|| {
         CallError::new(ErrorKind::Invalid, Code::HealthyParamMiss, "Param 'healthy' is required.")

@@ -62,7 +62,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/admin/core/loader/smartReloadCluster", WRITE_ADMIN),
 ];
 
-/// The nodes balance themselves (`cluster::balance`); a single one has the average load.
+/// Nodes rebalance automatically (`cluster::balance`), and a standalone node is at the average
+/// load.
 fn smart_reload(input: &Input<'_>) -> Outcome {
     let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
     let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
@@ -119,8 +120,10 @@ fn connection_json(row: &ConnectionRow, local_port: u16) -> Value {
             app_labels.insert(key.to_owned(), json!(value));
         }
     }
-    let abilities: Option<BTreeMap<&str, bool>> =
-        row.abilities.as_ref().map(|all| all.iter().map(|(name, able)| (&**name, *able)).collect());
+    let abilities: Option<BTreeMap<&str, bool>> = row
+        .abilities
+        .as_ref()
+        .map(|all| all.iter().map(|(name, is_supported)| (&**name, *is_supported)).collect());
     json!({
         "traced": false,
         "abilityTable": abilities,

@@ -3,7 +3,7 @@
 use super::input::Input;
 use super::operation::{Operation, Pending};
 use super::route::Route;
-use super::unsent::{Unsent, exhausted};
+use super::unsent::{UnsentBytes, exhausted};
 use super::{CallError, Outcome, Reply, response};
 use futures_lite::future::poll_once;
 use http::Method;
@@ -69,9 +69,9 @@ pub(super) fn within_budget(mut reply: Reply, method: &Method, route: &Route) ->
     if !is_large || route.operation.is_essential {
         return reply;
     }
-    let mut unsent = Unsent::default();
-    if let Err(refused) = unsent.resize(bytes) {
-        return response::rejection_reply(&refused, route.version());
+    let mut unsent = UnsentBytes::default();
+    if let Err(error) = unsent.resize(bytes) {
+        return response::rejection_reply(&error, route.version());
     }
     reply.body_mut().keep_until_sent(unsent);
     reply

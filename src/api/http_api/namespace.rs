@@ -6,7 +6,7 @@ use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, CallError, Outcome, response, unexpected};
 use nacre_proto::code::Code;
-use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::answer as durable;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::namespace::Namespace;
@@ -34,11 +34,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
     handler!(v1_get)
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
-        .legacy(Get, "/v1/console/namespaces", Console, FREE),
+        .legacy(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
     handler!(|api, input| list_response(input.version, &visible(api, input).await?))
         .on("console/namespaces")
         .exceeds_target()
-        .legacy(Get, "/v2/console/namespace/list", Console, FREE)
+        .legacy(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
         .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
         .with_resource("/v3/admin/core/namespace"),
     handler!(readable).authenticated().exceeds_target().route(
@@ -98,9 +98,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
 /// For the console: the namespaces in which the user may read something.
 async fn readable(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = visible(api, input).await?;
-    all.retain(|(id, ..)| input.reach.reads_in(id));
-    if let Some(who) = &input.claims {
-        let granted = api.authenticator.identities().load().granted(&who.user);
+    all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
+    if let Some(claims) = &input.claims {
+        let granted = api.authenticator.identities().load().granted(&claims.user);
         all.retain(|(id, ..)| granted.may_read_in(id));
     }
     Ok(list_response(input.version, &all))
@@ -161,12 +161,12 @@ fn normalize_id(id: &str) -> &str {
 }
 
 fn detail(all: &NamespaceList, id: &str, version: Version) -> Outcome {
-    let found = all.iter().find(|(known, ..)| **known == *normalize_id(id));
-    let Some(found) = found else {
+    let entry = all.iter().find(|(other, ..)| **other == *normalize_id(id));
+    let Some(entry) = entry else {
         let text = format!("namespaceId [ {id} ] not exist");
         return Err(CallError::new(ErrorKind::NotFound, Code::NamespaceNotExist, text));
     };
-    Ok(response::json_of(version, namespace_json(found).to_string().into()))
+    Ok(response::versioned_json(version, namespace_json(entry).to_string().into()))
 }
 
 fn contains_id(all: &NamespaceList, id: &str) -> bool {
@@ -186,7 +186,7 @@ fn namespace_json((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Va
 
 pub(super) async fn all(api: &Api) -> Result<NamespaceList, CallError> {
     match api.call_shard(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
-        CallResult::StateReply(known) => match *known {
+        CallResult::StateReply(reply) => match *reply {
             StateReply::Namespaces(all) => Ok(all),
             _ => Err(CallError::new(
                 ErrorKind::Failed,
@@ -204,7 +204,8 @@ async fn visible(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallErro
     let Some(claims) = &input.claims else { return Ok(all) };
     let granted = api.authenticator.identities().load().granted(&claims.user);
     for (namespace, _, configs) in &mut all {
-        let all_configs = Resource::Item { namespace, group: "", kind: Kind::Config, name: "" };
+        let all_configs =
+            Resource::Item { namespace, group: "", kind: ResourceKind::Config, name: "" };
         if granted.decide(Action::Read, &all_configs).is_err() {
             *configs = 0;
         }
@@ -288,7 +289,7 @@ fn commit_result(reply: CallResult) -> Result<(), CallError> {
         CallResult::Proposed(Ok(durable::CommandReply::Rejected(rejection))) => {
             Err(validate::read::to_call_error(rejection))
         }
-        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
+        CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
         other => Err(unexpected(&other)),
     }
 }
@@ -309,8 +310,8 @@ fn write_response(input: &Input<'_>, outcome: Result<(), CallError>) -> Outcome 
     }
 }
 
-fn is_missing(refused: &CallError) -> bool {
-    refused.code == Code::ParameterMissing
+fn is_missing(error: &CallError) -> bool {
+    error.code == Code::ParameterMissing
 }
 
 /// A random UUID (RFC 9562, version 4).
@@ -329,7 +330,7 @@ mod tests {
 
     #[test]
     fn ids_and_names_are_checked() {
-        for (id, name, fine) in [
+        for (id, name, is_valid) in [
             ("dev-1_x", "Dev \u{e9}", true),
             ("a.b", "n", false),
             ("a b", "n", false),
@@ -337,7 +338,7 @@ mod tests {
             ("a", "n@x", false),
             ("a", "50%", false),
         ] {
-            assert_eq!(check(id, name, "").is_ok(), fine, "{id} {name}");
+            assert_eq!(check(id, name, "").is_ok(), is_valid, "{id} {name}");
         }
         assert!(check(&"x".repeat(ID_UNITS_MAX), &"n".repeat(NAME_UNITS_MAX), "").is_ok());
         assert!(check(&"x".repeat(ID_UNITS_MAX + 1), "n", "").is_err());

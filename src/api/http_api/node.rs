@@ -53,28 +53,29 @@ pub(super) fn auth_provider(policy: &Policy) -> &'static str {
 
 /// All values are strings or null, as in Nacos.
 pub(super) fn state_map(api: &Api) -> String {
-    let Api { info: facts, authenticator, .. } = api;
+    let Api { info: node, authenticator, .. } = api;
     let policy = authenticator.policy();
     let lacks_administrator = || !authenticator.identities().load().has_administrator();
-    let first = policy.is_enabled() && policy.has_local_users() && lacks_administrator();
+    let needs_first_admin =
+        policy.is_enabled() && policy.has_local_users() && lacks_administrator();
     let mut state = serde_json::json!({
-        "startup_mode": if facts.members.snapshot().is_empty() { "standalone" } else { "cluster" },
+        "startup_mode": if node.members.snapshot().is_empty() { "standalone" } else { "cluster" },
         "function_mode": api.function_mode().name(),
         "version": env!("CARGO_PKG_VERSION"),
-        "server_port": facts.ports.http.to_string(),
+        "server_port": node.ports.http.to_string(),
         "auth_enabled": policy.clients.to_string(),
         "auth_system_type": auth_provider(policy),
-        "auth_admin_request": first.to_string(),
+        "auth_admin_request": needs_first_admin.to_string(),
         "login_page_enabled": policy.console.to_string(),
-        "console_ui_enabled": facts.console_enabled.to_string(),
+        "console_ui_enabled": node.console_enabled.to_string(),
         // Not in Nacos. The id is null during startup.
-        "cluster_id": facts.cluster_id.get(),
-        "external_database": facts.database.is_some().to_string(),
+        "cluster_id": node.cluster_id.get(),
+        "external_database": node.database.is_some().to_string(),
     });
     if let Some(oidc) = &policy.oidc {
         // For the console's login page.
-        state["oidc_login"] = (!oidc.rules.redirect_uri.is_empty()).to_string().into();
-        state["local_login"] = oidc.rules.local_users.to_string().into();
+        state["oidc_login"] = (!oidc.settings.redirect_uri.is_empty()).to_string().into();
+        state["local_login"] = oidc.settings.local_users.to_string().into();
     }
     state.to_string()
 }
@@ -100,7 +101,8 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let mut metrics = serde_json::json!({ "status": status });
     if !input.flag("onlyStatus")?.unwrap_or(true) {
         let gauge = |gauge| info.metrics.gauge(gauge);
-        let (beating, connected) = (gauge(Gauge::Beating), gauge(Gauge::ConnectionsNaming));
+        let (heartbeat_clients, connected) =
+            (gauge(Gauge::Beating), gauge(Gauge::ConnectionsNaming));
         let instances = gauge(Gauge::Instances);
         let persistent = client::persistent_clients(api).await?;
         let process = Process::read();
@@ -109,11 +111,11 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
             ("instanceCount", instances),
             ("subscribeCount", gauge(Gauge::Subscribers) + gauge(Gauge::Pollers)),
             ("responsibleInstanceCount", instances),
-            ("clientCount", connected + beating + persistent),
+            ("clientCount", connected + heartbeat_clients + persistent),
             ("connectionBasedClientCount", connected),
-            ("ephemeralIpPortClientCount", beating),
+            ("ephemeralIpPortClientCount", heartbeat_clients),
             ("persistentIpPortClientCount", persistent),
-            ("responsibleClientCount", connected + beating + persistent),
+            ("responsibleClientCount", connected + heartbeat_clients + persistent),
         ] {
             metrics[key] = value.into();
         }
@@ -124,6 +126,6 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let json = Bytes::from(metrics.to_string());
     Ok(match input.version {
         Version::V1 => reply::json(StatusCode::OK, json),
-        version => response::json_of(version, json),
+        version => response::versioned_json(version, json),
     })
 }

@@ -2,7 +2,7 @@
 
 use super::console_api::ProblemCache;
 use super::{consul, ops};
-use nacre_auth::first::BootstrapToken;
+use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::hooks::Plugins;
 use nacre_node::rate_limit::RateLimits;
@@ -14,7 +14,6 @@ use nacre_shards::config::rules::ConfigSettings;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
-/// The two ports of a node for clients.
 #[derive(Debug, Clone, Copy)]
 pub struct Ports {
     pub http: u16,
@@ -29,10 +28,8 @@ pub struct Switches {
     pub console: bool,
 }
 
-/// Data about the node that the HTTP API of every core shares.
 #[derive(Debug)]
 pub struct NodeInfo {
-    /// Number of cores of this node.
     pub cores: u16,
     /// Empty, or with a leading slash and no trailing one.
     pub context_path: Box<str>,
@@ -43,7 +40,6 @@ pub struct NodeInfo {
     /// Allows creating the first administrator from another machine.
     pub bootstrap_token: BootstrapToken,
     pub readiness: Readiness,
-    /// The nodes of the cluster.
     pub members: Members,
     pub transfers: TransferSlot,
     pub metrics: Arc<Metrics>,
@@ -51,14 +47,13 @@ pub struct NodeInfo {
     pub discovery: bool,
     /// `None` if the Consul API is disabled.
     pub consul: Option<consul::ConsulSettings>,
-    /// Whether the web console is served.
     pub console_enabled: bool,
     /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
     pub hosts: Option<Vec<String>>,
     /// The cached scan for services that need attention.
     pub problems: ProblemCache,
-    /// The values from which pushes are counted since the last reset.
-    pub push_base: ops::PushBase,
+    /// The push counters at the last reset.
+    pub push_base: ops::PushBaseline,
     /// The limits and rules for configs.
     pub config: ConfigSettings,
     pub plugins: Arc<Plugins>,

@@ -1,5 +1,5 @@
-//! The record of an operation: its handler, its routes, and what the steps before the handler
-//! need to know. The defaults are the safe ones: the permission for the route's own path, an audit
+//! The definition of an operation: its handler, its routes, and the settings for the steps before
+//! the handler. The defaults are the safe ones: the permission for the route's own path, an audit
 //! record for each write, and a small body.
 
 use super::document::Document;
@@ -130,7 +130,7 @@ struct Binding {
 pub struct Operation {
     pub handler: Handler,
     bindings: [Option<Binding>; ROUTES_MAX],
-    bound: usize,
+    binding_count: usize,
     pub requirement: Requirement,
     pub target: Target,
     /// A request without credentials is exempt from the requirement.
@@ -178,7 +178,7 @@ impl Operation {
         Self {
             handler,
             bindings: [None; ROUTES_MAX],
-            bound: 0,
+            binding_count: 0,
             requirement: Requirement::Permission,
             target: Target::Path,
             allows_anonymous: false,
@@ -240,7 +240,6 @@ impl Operation {
         self
     }
 
-    /// Adds a route.
     pub const fn route(self, verb: Verb, path: &'static str, access: Access) -> Self {
         self.legacy(verb, path, Label::None, access)
     }
@@ -253,14 +252,15 @@ impl Operation {
         label: Label,
         access: Access,
     ) -> Self {
-        self.bindings[self.bound] = Some(Binding { verb, path, label, access, resource: None });
-        self.bound += 1;
+        self.bindings[self.binding_count] =
+            Some(Binding { verb, path, label, access, resource: None });
+        self.binding_count += 1;
         self
     }
 
     /// The last route requires the permission for this resource instead of the operation's target.
     pub const fn with_resource(mut self, resource: &'static str) -> Self {
-        if let Some(binding) = &mut self.bindings[self.bound - 1] {
+        if let Some(binding) = &mut self.bindings[self.binding_count - 1] {
             binding.resource = Some(resource);
         }
         self
@@ -344,7 +344,7 @@ macro_rules! config {
     ($($handler:tt)+) => { handler!($($handler)+).config() };
 }
 
-/// What a table of operations needs.
+/// The imports for a table of operations.
 pub(super) mod prelude {
     pub(in crate::http_api) use super::{
         Effect, Format, Operation, Target, config, handler, naming,
@@ -355,8 +355,8 @@ pub(super) mod prelude {
     pub use nacre_node::rate_limit::Point;
     pub use nacre_node::telemetry::histogram::HttpRequest;
 
-    /// Nacos requires no permission; see `permissions::need`.
-    pub const FREE: Access = None;
+    /// Nacos requires no permission; see `permissions::required_auth`.
+    pub const NO_PERMISSION: Access = None;
     pub const READ: Access = Some((Action::Read, Scope::Open));
     pub const WRITE: Access = Some((Action::Write, Scope::Open));
     pub const READ_INNER: Access = Some((Action::Read, Scope::Inner));

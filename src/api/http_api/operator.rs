@@ -26,7 +26,7 @@ const PUSH_CACHE_MS: i64 = 10_000;
 /// All switches with their current values on this node.
 pub(super) fn switches(api: &Api, input: &Input<'_>) -> Outcome {
     let all = domain(&api.tables.switches().load());
-    Ok(response::json_of(input.version, all.to_string().into()))
+    Ok(response::versioned_json(input.version, all.to_string().into()))
 }
 
 /// Changes a switch: for all nodes, or with `debug` only for this process.
@@ -59,57 +59,57 @@ async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
     let command = Command::SetSwitch { entry, value }.encode();
     match api.call_shard(Call::Propose(command)).await? {
         CallResult::Proposed(Ok(answer::CommandReply::Done { .. })) => Ok(()),
-        CallResult::Proposed(Ok(answer::CommandReply::Rejected(refused))) => {
-            Err(CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, refused.text))
+        CallResult::Proposed(Ok(answer::CommandReply::Rejected(rejection))) => {
+            Err(CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, rejection.text))
         }
-        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
+        CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
         other => Err(super::unexpected(&other)),
     }
 }
 
 /// The JSON of Nacos' `SwitchDomain`.
-fn domain(now: &Switches) -> Value {
-    let pace = |pace: CheckInterval| json!({ "max": pace.max_ms, "min": pace.min_ms, "factor": pace.factor });
+fn domain(switches: &Switches) -> Value {
+    let interval = |interval: CheckInterval| json!({ "max": interval.max_ms, "min": interval.min_ms, "factor": interval.factor });
     let limited: serde_json::Map<String, Value> =
-        now.limited_urls.iter().map(|(url, code)| (url.to_string(), json!(code))).collect();
-    let masters = now.masters.as_ref().map(|masters| list::words(masters).collect::<Vec<_>>());
+        switches.limited_urls.iter().map(|(url, code)| (url.to_string(), json!(code))).collect();
+    let masters = switches.masters.as_ref().map(|masters| list::words(masters).collect::<Vec<_>>());
     let mut all = json!({
         "name": "00-00---000-NACOS_SWITCH_DOMAIN-000---00-00",
         "masters": masters,
         "adWeightMap": {},
-        "defaultPushCacheMillis": now.push_cache_ms.unwrap_or(PUSH_CACHE_MS),
-        "clientBeatInterval": now.client_beat_interval_ms,
-        "defaultCacheMillis": now.default_cache_ms,
-        "healthCheckEnabled": now.health_check_enabled,
-        "autoChangeHealthCheckEnabled": now.auto_change_health_check_enabled,
-        "distroEnabled": now.distro_enabled,
-        "enableStandalone": now.enable_standalone,
-        "pushEnabled": now.push_enabled,
-        "checkTimes": now.check_times,
-        "httpHealthParams": pace(now.http),
-        "tcpHealthParams": pace(now.tcp),
-        "mysqlHealthParams": pace(now.mysql),
+        "defaultPushCacheMillis": switches.push_cache_ms.unwrap_or(PUSH_CACHE_MS),
+        "clientBeatInterval": switches.client_beat_interval_ms,
+        "defaultCacheMillis": switches.default_cache_ms,
+        "healthCheckEnabled": switches.health_check_enabled,
+        "autoChangeHealthCheckEnabled": switches.auto_change_health_check_enabled,
+        "distroEnabled": switches.distro_enabled,
+        "enableStandalone": switches.enable_standalone,
+        "pushEnabled": switches.push_enabled,
+        "checkTimes": switches.check_times,
+        "httpHealthParams": interval(switches.http),
+        "tcpHealthParams": interval(switches.tcp),
+        "mysqlHealthParams": interval(switches.mysql),
         "incrementalList": [],
-        "serverStatusSynchronizationPeriodMillis": now.server_status_period_ms,
-        "serviceStatusSynchronizationPeriodMillis": now.service_status_period_ms,
-        "disableAddIP": now.disable_add_ip,
-        "sendBeatOnly": now.send_beat_only,
-        "lightBeatEnabled": now.light_beat_enabled,
+        "serverStatusSynchronizationPeriodMillis": switches.server_status_period_ms,
+        "serviceStatusSynchronizationPeriodMillis": switches.service_status_period_ms,
+        "disableAddIP": switches.disable_add_ip,
+        "sendBeatOnly": switches.send_beat_only,
+        "lightBeatEnabled": switches.light_beat_enabled,
         "limitedUrlMap": limited,
-        "distroServerExpiredMillis": now.distro_server_expired_ms,
+        "distroServerExpiredMillis": switches.distro_server_expired_ms,
         "enableAuthentication": false,
-        "overriddenServerStatus": now.overridden_status,
-        "defaultInstanceEphemeral": now.default_instance_ephemeral,
+        "overriddenServerStatus": switches.overridden_status,
+        "defaultInstanceEphemeral": switches.default_instance_ephemeral,
         "healthCheckWhiteList": [],
         "checksum": null,
     });
     // Formatted as a 32-bit float: as a 64-bit one, 0.7 would become 0.699999988.
     all["distroThreshold"] =
-        serde_json::from_str(&now.distro_threshold.to_string()).unwrap_or(Value::Null);
+        serde_json::from_str(&switches.distro_threshold.to_string()).unwrap_or(Value::Null);
     // Nacos writes both the field's name and the getter's.
     let names =
         [("Go", "Go"), ("Java", "Java"), ("Python", "Python"), ("C", "C"), ("Csharp", "CSharp")];
-    for ((field, getter), version) in names.into_iter().zip(&now.push_versions) {
+    for ((field, getter), version) in names.into_iter().zip(&switches.push_versions) {
         all[format!("pushVersionOf{field}")] = json!(version);
         all[format!("push{getter}Version")] = json!(version);
     }
@@ -155,7 +155,7 @@ pub(super) fn forced_response(
 mod tests {
     use super::*;
 
-    fn switched(sets: &[(&str, &str)]) -> Switches {
+    fn switches_with(sets: &[(&str, &str)]) -> Switches {
         let mut switches = Switches::default();
         for (entry, value) in sets {
             switches.set(entry, value).unwrap();
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn switch_domain_has_the_fields_of_nacos() {
-        let all = domain(&switched(&[("masters", "a,b"), ("pushVersion", "csharp:1.2.3")]));
+        let all = domain(&switches_with(&[("masters", "a,b"), ("pushVersion", "csharp:1.2.3")]));
         assert_eq!(all["distroThreshold"].to_string(), "0.7");
         assert_eq!(
             (&all["defaultPushCacheMillis"], &all["checkTimes"]),
@@ -195,26 +195,27 @@ mod tests {
             ("STARTING", false, false),
             ("PAUSED", false, false),
         ] {
-            let now = switched(&[("overriddenServerStatus", status)]);
-            assert_eq!(forced_response(&now, get, "").is_none(), reads, "{status}");
-            assert_eq!(forced_response(&now, post, "").is_none(), writes, "{status}");
-            assert!(forced_response(&now, post, "Nacos-Server:v2").is_none());
+            let switches = switches_with(&[("overriddenServerStatus", status)]);
+            assert_eq!(forced_response(&switches, get, "").is_none(), reads, "{status}");
+            assert_eq!(forced_response(&switches, post, "").is_none(), writes, "{status}");
+            assert!(forced_response(&switches, post, "Nacos-Server:v2").is_none());
             let undo = (&Method::PUT, "/nacos/v1/ns/operator/switches", None);
-            assert!(forced_response(&now, undo, "").is_none());
+            assert!(forced_response(&switches, undo, "").is_none());
         }
-        let now = switched(&[("overriddenServerStatus", "DOWN")]);
-        let reply = forced_response(&now, get, "").unwrap();
+        let switches = switches_with(&[("overriddenServerStatus", "DOWN")]);
+        let reply = forced_response(&switches, get, "").unwrap();
         assert_eq!(reply.status(), 503);
         assert_eq!(reply.body().bytes(), b"server is DOWNnow, please try again later!");
     }
 
     #[test]
     fn limited_paths_get_their_status_and_an_empty_body() {
-        let now = switched(&[("limitedUrlMap", "/nacos/v1/ns/instance/list?serviceName=a:404")]);
+        let switches =
+            switches_with(&[("limitedUrlMap", "/nacos/v1/ns/instance/list?serviceName=a:404")]);
         let at = |query| (&Method::GET, "/nacos/v1/ns/instance/list", query);
-        let reply = forced_response(&now, at(Some("serviceName=abc")), "").unwrap();
+        let reply = forced_response(&switches, at(Some("serviceName=abc")), "").unwrap();
         assert_eq!((reply.status().as_u16(), reply.body().bytes()), (404, &b""[..]));
-        assert!(forced_response(&now, at(Some("serviceName=b")), "").is_none());
-        assert!(forced_response(&now, at(None), "").is_none());
+        assert!(forced_response(&switches, at(Some("serviceName=b")), "").is_none());
+        assert!(forced_response(&switches, at(None), "").is_none());
     }
 }

@@ -23,8 +23,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .on("naming/switches")
         .v1_format(Format::Text)
         .takes(&["logName! logLevel!"])
-        .legacy(Put, "/v1/ns/operator/log", Admin, FREE)
-        .legacy(Put, "/v1/ns/ops/log", Admin, FREE)
+        .legacy(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
+        .legacy(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
         .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
         .with_resource("/v3/admin/ns/ops"),
     config!(|_, input| set_level(input))
@@ -51,14 +51,14 @@ pub(super) static OPERATIONS: &[Operation] = &[
     handler!(|_, input| id_generators(input))
         .v1_format(Format::RestResult)
         .v2_format(Format::RestResult)
-        .legacy(Get, "/v1/core/ops/idInfo", Admin, FREE)
-        .legacy(Get, "/v2/core/ops/ids", Admin, FREE)
+        .legacy(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
+        .legacy(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
     naming!(|api, input| push_state(api, input))
         .on("naming/switches")
         .takes(&["detail:b reset:b"])
-        .legacy(Any, "/v1/ns/operator/push/state", Admin, FREE)
-        .legacy(Any, "/v1/ns/ops/push/state", Admin, FREE),
+        .legacy(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
+        .legacy(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
     handler!(|api, _| histograms::export(api).await).format(Format::Text).route(
         Get,
         "/v3/admin/core/ops/histograms",
@@ -88,17 +88,17 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .public()
         .v1_format(Format::RestResult)
         .takes(&["language"])
-        .legacy(Get, "/v1/console/server/announcement", Console, FREE)
-        .route(Get, "/v3/console/server/announcement", FREE),
+        .legacy(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
+        .route(Get, "/v3/console/server/announcement", NO_PERMISSION),
     handler!(|_, input| empty_result(input))
         .public()
         .v1_format(Format::RestResult)
-        .legacy(Get, "/v1/console/server/guide", Console, FREE)
-        .route(Get, "/v3/console/server/guide", FREE),
+        .legacy(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
+        .route(Get, "/v3/console/server/guide", NO_PERMISSION),
     handler!(|_, input| label(input)).v1_format(Format::Text).takes(&["entry! label!"]).route(
         Any,
         "/v1/cmdb/ops/label",
-        FREE,
+        NO_PERMISSION,
     ),
 ];
 
@@ -230,7 +230,7 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
         "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)
             .await
             .map_or_else(|reason| failed(&reason), |()| done())),
-        "transferLeader" if is_own_peer(input, value) => Ok(done()),
+        "transferLeader" if is_local_peer(input, value) => Ok(done()),
         "transferLeader" | "restRaftCluster" | "resetRaftCluster" | "resetPeers"
         | "changePeers" | "removePeer" | "removePeers" => Ok(failed(match is_clustered {
             true => "this command is not supported; change the members with `nacre cluster`",
@@ -248,10 +248,11 @@ async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(),
     const POLL: Duration = Duration::from_millis(10);
     let members = api.info.members.snapshot();
     let named = members.iter().find(|member| raft_address(&member.address) == peer);
-    let own =
-        members.iter().find(|of| of.status == MemberStatus::Local && is_own_peer(input, peer));
+    let local = members
+        .iter()
+        .find(|candidate| candidate.status == MemberStatus::Local && is_local_peer(input, peer));
     let unknown = || format!("{} is not the Raft address of a member", response::echoed(peer));
-    let address = named.or(own).ok_or_else(unknown)?.address.clone();
+    let address = named.or(local).ok_or_else(unknown)?.address.clone();
     let request = api.info.transfers.submit(address).ok_or("another transfer is in progress")?;
     // The Raft core sets the outcome within the timeouts of its requests.
     loop {
@@ -262,14 +263,14 @@ async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(),
     }
 }
 
-fn is_own_peer(input: &Input<'_>, peer: &str) -> bool {
+fn is_local_peer(input: &Input<'_>, peer: &str) -> bool {
     let raft_port = input.local.port().saturating_sub(1_000);
     peer == format!("{}:{raft_port}", input.local.ip())
 }
 
 /// The counters' values at the last reset.
 #[derive(Debug, Default)]
-pub struct PushBase {
+pub struct PushBaseline {
     total: AtomicU64,
     failed: AtomicU64,
 }

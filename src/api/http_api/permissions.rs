@@ -8,7 +8,7 @@ use nacre_auth::Scope;
 use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
 use nacre_auth::token::Claims;
 use nacre_shards::auth::resource::for_ai;
-use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::key::DEFAULT_GROUP;
 use nacre_transport::http1::Method;
 use std::net::IpAddr;
@@ -24,19 +24,16 @@ enum RequiredAuth {
 }
 
 /// Checks whether a request is allowed, and returns its user; `None` if no login is required.
-///
-/// # Errors
-/// The reason why it is denied.
 pub(super) async fn authorize(
     api: &Api,
     route: &Route,
     input: &Input<'_>,
 ) -> Result<Option<Rc<Claims>>, Denial> {
-    let need = need(route, &input.method);
-    if need == RequiredAuth::Nothing {
+    let required = required_auth(route, &input.method);
+    if required == RequiredAuth::Nothing {
         return Ok(None);
     }
-    let claims = match is_guarded(api, need) && !is_anonymous(route, input) {
+    let claims = match is_auth_enabled(api, required) && !is_anonymous(route, input) {
         true => {
             Some(api.authenticator.verify_credentials(&input.credentials(), input.source).await?)
         }
@@ -45,7 +42,7 @@ pub(super) async fn authorize(
         false if is_management(route) && !input.is_local() => return Err(Denial::Forbidden),
         false => None,
     };
-    if let RequiredAuth::Permission(_, action) = need {
+    if let RequiredAuth::Permission(_, action) = required {
         let resource = resource(route, input);
         if let Some(claims) = &claims {
             api.authenticator.check_permission(&claims.user, action, &resource)?;
@@ -74,26 +71,26 @@ pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
 ///
 /// # Errors
 /// Too many checks are pending at the policy service.
-pub(super) async fn reach(
+pub(super) async fn namespace_access(
     api: &Api,
     route: &Route,
     input: &Input<'_>,
 ) -> Result<NamespaceAccess, Denial> {
     if !(route.operation.exceeds_target)(input) || is_public(route, &input.method) {
-        return Ok(api.authenticator.unknown_reach());
+        return Ok(api.authenticator.default_namespace_access());
     }
     let actions = match action_of(&input.method) {
         Action::Read => &[Action::Read][..],
         Action::Write => &[Action::Read, Action::Write],
     };
-    api.authenticator.reach(input.claims.as_deref(), origin(input), actions).await
+    api.authenticator.namespace_access(input.claims.as_deref(), origin(input), actions).await
 }
 
 /// Whether authentication is on for this requirement. On the console's port, the console's switch
 /// also covers all routes that require a permission under another switch (`auth.md` 1).
-fn is_guarded(api: &Api, need: RequiredAuth) -> bool {
+fn is_auth_enabled(api: &Api, required: RequiredAuth) -> bool {
     let by_console = api.is_console && api.authenticator.is_enabled_for(Scope::Console);
-    match need {
+    match required {
         RequiredAuth::Nothing => false,
         RequiredAuth::Login(Scope::Clients) => api.authenticator.is_enabled_for(Scope::Clients),
         RequiredAuth::Login(scope) | RequiredAuth::Permission(scope, _) => {
@@ -103,11 +100,11 @@ fn is_guarded(api: &Api, need: RequiredAuth) -> bool {
 }
 
 /// Whether authentication is on for the routes of this scope that require a permission.
-pub(super) fn guards(api: &Api, scope: route::Scope) -> bool {
-    is_guarded(api, RequiredAuth::Permission(switch(scope), Action::Read))
+pub(super) fn requires_auth(api: &Api, scope: route::Scope) -> bool {
+    is_auth_enabled(api, RequiredAuth::Permission(auth_scope(scope), Action::Read))
 }
 
-fn switch(scope: route::Scope) -> Scope {
+fn auth_scope(scope: route::Scope) -> Scope {
     match scope {
         route::Scope::Open => Scope::Clients,
         // No nodes use these paths, so the client must be an administrator.
@@ -118,7 +115,7 @@ fn switch(scope: route::Scope) -> Scope {
 
 /// Whether a route never requires a login.
 pub(super) fn is_public(route: &Route, method: &Method) -> bool {
-    need(route, method) == RequiredAuth::Nothing
+    required_auth(route, method) == RequiredAuth::Nothing
 }
 
 fn is_management(route: &Route) -> bool {
@@ -126,12 +123,12 @@ fn is_management(route: &Route) -> bool {
     matches!(route.operation.requirement, UserManagement | UserManagementOrOwnPassword)
 }
 
-fn need(route: &Route, method: &Method) -> RequiredAuth {
+fn required_auth(route: &Route, method: &Method) -> RequiredAuth {
     let declared = route.access.map(|(action, scope)| {
         let action = if action == route::Action::Read { Action::Read } else { Action::Write };
         (
             action,
-            if route.path.starts_with("/v3/console/") { Scope::Console } else { switch(scope) },
+            if route.path.starts_with("/v3/console/") { Scope::Console } else { auth_scope(scope) },
         )
     });
     match (route.operation.requirement, declared) {
@@ -161,14 +158,14 @@ pub(super) fn resource<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> 
     let service = |(group, name)| Resource::Item {
         namespace: text("namespaceId"),
         group,
-        kind: Kind::Naming,
+        kind: ResourceKind::Naming,
         name,
     };
     let group = || input.get("groupName").unwrap_or(DEFAULT_GROUP);
     let config = |namespace: Option<&'a str>| Resource::Item {
         namespace: namespace.or_else(|| input.either("namespaceId", "tenant")).unwrap_or_default(),
         group: input.either("groupName", "group").unwrap_or_default(),
-        kind: Kind::Config,
+        kind: ResourceKind::Config,
         name: text("dataId"),
     };
     match route.target {

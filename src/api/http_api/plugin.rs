@@ -10,7 +10,6 @@ use nacre_shards::config::function_mode::Module;
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Map, Value, json};
 
-/// A plugin type of Nacos.
 #[derive(Debug, Clone, Copy)]
 struct PluginType {
     name: &'static str,

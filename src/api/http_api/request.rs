@@ -84,7 +84,7 @@ fn short_parameters<'a>(
                 files.push(part);
                 continue;
             }
-            let text = form::plain(&part.content);
+            let text = form::validate_unencoded(&part.content);
             let text =
                 text.map_err(|error| form::FormError::in_value(&part.name, error))?.to_owned();
             form.push(part.name.into(), text.into())?;

@@ -12,7 +12,7 @@ use nacre_transport::http1::{StatusCode, header};
 const ECHO_BYTES_MAX: usize = 256;
 
 /// Adds the headers of every API response. A browser that opens one, such as a config of type
-/// `html`, runs no scripts, loads nothing and gives the document an origin of its own.
+/// `check_html`, runs no scripts, loads nothing and gives the document an origin of its own.
 pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     const POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
     // Begins with the policy of Nacos' console. The sandbox still blocks all scripts.
@@ -23,7 +23,7 @@ pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     reply::with_header(reply, header::CACHE_CONTROL, "no-cache, no-store")
 }
 
-/// `ok`: plain text in v1, in an envelope later.
+/// `ok`: plain text in v1, in an envelope in v2 and v3.
 pub fn done(version: Version) -> Reply {
     match version {
         Version::V1 => reply::with_type(StatusCode::OK, "text/html;charset=UTF-8", "ok"),
@@ -31,8 +31,8 @@ pub fn done(version: Version) -> Reply {
     }
 }
 
-/// JSON: without an envelope in v1, with one later.
-pub fn json_of(version: Version, json: bytes::Bytes) -> Reply {
+/// JSON: without an envelope in v1, with one in v2 and v3.
+pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
     match version {
         Version::V1 => reply::json(StatusCode::OK, json),
         Version::V2 | Version::V3 => result(&json),
@@ -110,21 +110,20 @@ pub fn failure(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
     reply::json(status, out)
 }
 
-/// The HTTP status for a rejection.
 pub fn status_of(reason: ErrorKind) -> StatusCode {
     StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
 }
 
 /// An error in the format of its version: plain text in v1 and from the parameter check, an
 /// envelope later.
-pub fn rejection_reply(refused: &CallError, version: Version) -> Reply {
-    let status = status_of(refused.reason);
-    if refused.plain {
-        return reply::text(status, format!("{}\r\n", refused.text));
+pub fn rejection_reply(error: &CallError, version: Version) -> Reply {
+    let status = status_of(error.reason);
+    if error.plain {
+        return reply::text(status, format!("{}\r\n", error.text));
     }
     match version {
-        Version::V1 => reply::text(status, refused.text.clone().into_owned()),
-        Version::V2 | Version::V3 => failure(status, refused.code, Some(&refused.text)),
+        Version::V1 => reply::text(status, error.text.clone().into_owned()),
+        Version::V2 | Version::V3 => failure(status, error.code, Some(&error.text)),
     }
 }
 

@@ -13,7 +13,6 @@ use std::collections::HashMap;
 /// The only path at the root: any two segments that no other route matches.
 pub const PRODUCT_LIST: &str = "/{product}/{cluster}";
 
-/// The HTTP method of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     Get,
@@ -66,7 +65,6 @@ pub enum Label {
     None,
 }
 
-/// What a route does with its resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Read,
@@ -116,7 +114,6 @@ impl Route {
         }
     }
 
-    /// Whether the path is at the root instead of below the context path.
     pub fn is_at_root(&self) -> bool {
         self.path == PRODUCT_LIST
     }
@@ -180,7 +177,7 @@ fn has_params(path: &'static str) -> bool {
     path.split('/').any(|part| braced(part).is_some())
 }
 
-fn fits(row: &'static str, path: &str) -> bool {
+fn matches_pattern(row: &'static str, path: &str) -> bool {
     let (mut parts, mut texts) = (row.split('/'), path.split('/'));
     loop {
         match (parts.next(), texts.next()) {
@@ -196,7 +193,6 @@ fn fits(row: &'static str, path: &str) -> bool {
     }
 }
 
-/// Result of matching a request.
 #[derive(Debug)]
 pub enum RouteMatch {
     Route(&'static Route),
@@ -212,7 +208,6 @@ pub struct Routes {
     by_path: HashMap<&'static str, Vec<usize>, ahash::RandomState>,
     /// The few paths that have parameters.
     parameterized: Vec<&'static str>,
-    /// Routes that are at the root.
     at_root: Vec<usize>,
     context_path: Box<str>,
 }
@@ -247,11 +242,10 @@ impl Routes {
     fn lookup(&self, path: &str) -> Option<&Vec<usize>> {
         let exact = self.by_path.get(path);
         let by_pattern =
-            || self.by_path.get(self.parameterized.iter().find(|row| fits(row, path))?);
+            || self.by_path.get(self.parameterized.iter().find(|row| matches_pattern(row, path))?);
         exact.or_else(by_pattern)
     }
 
-    /// Finds the route for a method and an undecoded path.
     pub fn find(&self, method: &Method, path: &str) -> RouteMatch {
         let path = path.strip_suffix('/').filter(|path| !path.is_empty()).unwrap_or(path);
         let below = path.strip_prefix(&*self.context_path);
@@ -260,7 +254,7 @@ impl Routes {
             let rows = self.by_path.get(path)?;
             rows.iter().all(|at| self.rows[*at].is_bare()).then_some(rows)
         };
-        let fits_root = |at: &usize| fits(self.rows[*at].path, path);
+        let fits_root = |at: &usize| matches_pattern(self.rows[*at].path, path);
         let at_root = || Some(&self.at_root).filter(|rows| rows.iter().any(fits_root));
         let Some(rows) = below.or_else(bare).or_else(at_root) else { return RouteMatch::NotFound };
         let verb = Verb::from_method(method);

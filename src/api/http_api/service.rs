@@ -52,7 +52,7 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 => ServiceForm::Full,
     };
     let json = fetch(api, input, form).await?;
-    Ok(response::json_of(input.version, json.into()))
+    Ok(response::versioned_json(input.version, json.into()))
 }
 
 /// The JSON of the service that the request names.
@@ -64,11 +64,11 @@ pub(super) async fn fetch(
     let call = Call::Service { name: input.name()?, with_instances: form.has_hosts() };
     let is_catalog = matches!(form, ServiceForm::Catalog) || input.path.contains("/v3/console/");
     // Nacos' consoles respond with 404 to an unknown service, and its other routes with 400.
-    let answer = api.call_shard(call).await.map_err(|refused| match refused.code {
-        Code::ServiceNotExist if is_catalog => CallError { reason: ErrorKind::NotFound, ..refused },
-        _ => refused,
+    let result = api.call_shard(call).await.map_err(|error| match error.code {
+        Code::ServiceNotExist if is_catalog => CallError { reason: ErrorKind::NotFound, ..error },
+        _ => error,
     });
-    match answer? {
+    match result? {
         CallResult::Service(mut service) => {
             hide_passwords(api, input, &mut service);
             Ok(form.write(&service))
@@ -159,7 +159,6 @@ fn selector(input: &Input<'_>) -> Result<String, CallError> {
     }
 }
 
-/// The types of selectors.
 pub(super) fn selector_types(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V3 => response::result(br#"["label","none"]"#),
@@ -194,5 +193,5 @@ pub(super) fn checkers(input: &Input<'_>) -> Reply {
         r#""expectedResponseCode":200},"MYSQL":{"type":"MYSQL","user":null,"pwd":null,"#,
         r#""cmd":null},"NONE":{"type":"NONE"}}"#
     );
-    response::json_of(input.version, Bytes::from_static(CHECKERS.as_bytes()))
+    response::versioned_json(input.version, Bytes::from_static(CHECKERS.as_bytes()))
 }

@@ -5,7 +5,6 @@ use nacre_shards::naming::detail::{NO_SELECTOR, ServiceDetail};
 use nacre_shards::naming::host::GroupedName;
 use nacre_shards::naming::replicated::Cluster;
 
-/// The forms of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServiceForm {
     /// v1: clusters as a list.
@@ -70,7 +69,6 @@ fn put_checks(out: &mut Vec<u8>, cluster: &Cluster) {
     out.extend_from_slice(cluster.metadata.as_bytes());
 }
 
-/// Writes the instances of one cluster.
 fn put_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
     let grouped = GroupedName::new(&service.key);
     out.extend_from_slice(b",\"hosts\":[");
@@ -237,8 +235,8 @@ mod tests {
             (ServiceForm::Hosts, "/metadata/a", json!("b")),
         ];
         for (form, path, expected) in cases {
-            let shown: Value = serde_json::from_slice(&form.write(&service())).expect("JSON");
-            assert_eq!(shown.pointer(path), Some(&expected), "{form:?} {path}");
+            let actual: Value = serde_json::from_slice(&form.write(&service())).expect("JSON");
+            assert_eq!(actual.pointer(path), Some(&expected), "{form:?} {path}");
         }
     }
 }

@@ -8,7 +8,7 @@ use super::identity::{denial_rejection, login_reply};
 use super::input::Input;
 use super::{Api, CallError, Outcome};
 use nacre_auth::oidc::attempt::LoginAttempt;
-use nacre_auth::oidc::client::Exchange;
+use nacre_auth::oidc::client::CodeGrant;
 use nacre_auth::oidc::{Oidc, encoded};
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
@@ -22,16 +22,16 @@ const LOGIN_TIMEOUT_S: u32 = 600;
 
 pub(super) fn provider(api: &Api) -> Result<&Oidc, CallError> {
     let oidc = api.authenticator.policy().oidc.as_deref();
-    oidc.filter(|oidc| !oidc.rules.redirect_uri.is_empty()).ok_or_else(|| {
+    oidc.filter(|oidc| !oidc.settings.redirect_uri.is_empty()).ok_or_else(|| {
         let text = "single sign-on is not configured; see nacre.auth.oidc.redirect-uri";
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })
 }
 
 pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
-    let metadata = api.authenticator.provider().await.map_err(denial_rejection)?;
+    let metadata = api.authenticator.provider_metadata().await.map_err(denial_rejection)?;
     let attempt = LoginAttempt::begin();
-    let rules = &oidc.rules;
+    let rules = &oidc.settings;
     let mut address = metadata.authorization.clone();
     let mut separator = if address.contains('?') { '&' } else { '?' };
     for (name, value) in [
@@ -77,7 +77,7 @@ pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome
         return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     };
     let (verifier, nonce) = (attempt.verifier(), attempt.nonce());
-    let exchange = Exchange { code: code.to_owned(), verifier, nonce };
+    let exchange = CodeGrant { code: code.to_owned(), verifier, nonce };
     let login =
         api.authenticator.exchange(exchange, input.source).await.map_err(
             |denial| match denial {
@@ -106,7 +106,7 @@ fn cookie_name(oidc: &Oidc) -> &'static str {
 }
 
 fn is_over_tls(oidc: &Oidc) -> bool {
-    oidc.rules.redirect_uri.starts_with("https://")
+    oidc.settings.redirect_uri.starts_with("https://")
 }
 
 fn with_cookie(mut reply: Reply, oidc: &Oidc, value: &str, seconds: u32) -> Reply {

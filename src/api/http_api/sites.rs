@@ -11,9 +11,6 @@ const CONSOLE_HEADER: &str = "x-nacre";
 
 /// Rejects cross-site writes and unknown host names. `hosts`: the allowed names, if the server has
 /// no authentication and listens only on loopback.
-///
-/// # Errors
-/// The reason for the rejection.
 pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
     if is_cross_site_write(head) {
         return Err("cross-site write requests are not allowed");
@@ -43,7 +40,7 @@ fn is_unknown_host(head: &Parts, hosts: &[String]) -> bool {
     let is_known = name == "localhost"
         || name.ends_with(".localhost")
         || address.parse::<IpAddr>().is_ok()
-        || hosts.iter().any(|known| known == name);
+        || hosts.iter().any(|allowed| allowed == name);
     !is_known
 }
 
@@ -112,8 +109,8 @@ mod tests {
             ("", false),
         ] {
             let request = http::Request::get("/").header("host", host);
-            let of_browser = request.header("accept-language", "en");
-            let (head, ()) = of_browser.body(()).expect("a request").into_parts();
+            let from_browser = request.header("accept-language", "en");
+            let (head, ()) = from_browser.body(()).expect("a request").into_parts();
             assert_eq!(check(&head, Some(&hosts)).is_ok(), is_known, "{host}");
             assert!(check(&head, None).is_ok(), "with logins, or on a network, all names are good");
         }

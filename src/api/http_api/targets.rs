@@ -5,7 +5,7 @@
 //! client may not read are left out; if nothing else remains, the request is denied.
 
 use super::input::Input;
-use super::unsent::Unsent;
+use super::unsent::UnsentBytes;
 use super::{Api, CallError, Outcome, identity, unexpected};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};
@@ -62,16 +62,18 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
     };
     // One chunk per query, each beginning with a comma. The status depends on all of them.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
-    let (mut unsent, mut is_denied) = (Unsent::default(), false);
+    let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
     for core in 0..api.info.cores {
         let mut from = Some((0, 0));
         while let Some(cursor) = from {
-            let look = Box::new(Inspection::Targets { from: cursor, filter: filter.clone() });
-            let inspected =
-                match api.call_shard(Call::Inspection { core: Core(core), query: look }).await? {
-                    CallResult::InspectionReply(inspected) => *inspected,
-                    other => return Err(unexpected(&other)),
-                };
+            let inspection = Box::new(Inspection::Targets { from: cursor, filter: filter.clone() });
+            let inspected = match api
+                .call_shard(Call::Inspection { core: Core(core), query: inspection })
+                .await?
+            {
+                CallResult::InspectionReply(inspected) => *inspected,
+                other => return Err(unexpected(&other)),
+            };
             let InspectionReply::Targets { rows, next } = inspected else {
                 return Err(unexpected(&CallResult::InspectionReply(Box::new(inspected))));
             };
@@ -80,7 +82,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
                 match may_read(api, input, &service) {
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
                     // The status must not reveal to the reader of one group what others contain.
-                    false => is_denied |= !reads_in(api, input, service.namespace()),
+                    false => is_denied |= !may_read_in(api, input, service.namespace()),
                 }
             }
             bytes += list.len();
@@ -115,9 +117,9 @@ fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
     api.is_allowed(input, Action::Read, &for_service(service))
 }
 
-fn reads_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
+fn may_read_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
     let all = api.authenticator.identities().load();
-    input.reach.reads_in(namespace)
+    input.namespace_access.may_read_in(namespace)
         && input
             .claims
             .as_ref()
@@ -180,7 +182,11 @@ mod tests {
     use nacre_shards::time::Now;
     use serde_json::{Value, json};
 
-    fn written(ip: Option<&'static str>, cluster: Option<&'static str>, metadata: Value) -> Value {
+    fn render_target(
+        ip: Option<&'static str>,
+        cluster: Option<&'static str>,
+        metadata: Value,
+    ) -> Value {
         let pairs = metadata.as_object().into_iter().flatten();
         let pairs = pairs.map(|(key, value)| {
             (key.clone().into(), value.as_str().expect("text").to_owned().into())
@@ -205,13 +211,13 @@ mod tests {
     fn each_instance_is_one_target_group() {
         let group = |target: &str, cluster: &str| json!([{"targets": [target], "labels": {"__meta_clusterName": cluster}}]);
         let none = json!({});
-        let shown = written(Some("10.0.0.1"), None, none.clone());
-        assert_eq!(shown, group("10.0.0.1:8080", "DEFAULT"));
-        let shown = written(Some("fe80::1"), Some("c\"1"), none.clone());
-        assert_eq!(shown, group("[fe80::1]:8080", "c\"1"));
-        let shown = written(Some("shop.example"), None, none.clone());
-        assert_eq!(shown, group("shop.example:8080", "DEFAULT"));
-        assert_eq!(written(None, None, none), json!([]));
+        let actual = render_target(Some("10.0.0.1"), None, none.clone());
+        assert_eq!(actual, group("10.0.0.1:8080", "DEFAULT"));
+        let actual = render_target(Some("fe80::1"), Some("c\"1"), none.clone());
+        assert_eq!(actual, group("[fe80::1]:8080", "c\"1"));
+        let actual = render_target(Some("shop.example"), None, none.clone());
+        assert_eq!(actual, group("shop.example:8080", "DEFAULT"));
+        assert_eq!(render_target(None, None, none), json!([]));
     }
 
     #[test]
@@ -220,8 +226,8 @@ mod tests {
             "app.kubernetes.io/name": "shop", "a-b": "1", "a.b": "2", "1st": "x", "": "y",
             "\u{e9}t\u{e9}": "z", "__meta_clusterName": "mine", "plain_1": "\u{4f60}\"",
         });
-        let shown = written(Some("10.0.0.1"), None, metadata);
-        let labels = shown[0]["labels"].as_object().expect("an object");
+        let actual = render_target(Some("10.0.0.1"), None, metadata);
+        let labels = actual[0]["labels"].as_object().expect("an object");
         let expected = json!({
             "__meta_clusterName": "DEFAULT", "app_kubernetes_io_name": "shop", "a_b": "2",
             "_1st": "x", "_": "y", "_t_": "z", "plain_1": "\u{4f60}\"",

@@ -10,7 +10,7 @@ fn head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
     request.body(()).unwrap().into_parts().0
 }
 
-fn found(context_path: &str, method: &Method, path: &str) -> Option<(Verb, &'static str)> {
+fn find_route(context_path: &str, method: &Method, path: &str) -> Option<(Verb, &'static str)> {
     match Routes::new(&table::ROWS, context_path).find(method, path) {
         RouteMatch::Route(route) => Some((route.verb, route.path)),
         _ => None,
@@ -53,7 +53,7 @@ fn only_console_routes_match_without_the_context_path() {
         ("/v1/cs/configs", false),
         ("/serverlist", false),
     ] {
-        assert_eq!(found("/nacos", &Method::GET, path).is_some(), bare, "{path}");
+        assert_eq!(find_route("/nacos", &Method::GET, path).is_some(), bare, "{path}");
     }
 }
 
@@ -72,12 +72,12 @@ fn two_segment_paths_fall_back_to_the_address_server() {
         ("/nacos", "//east", None),
         ("/nacos", "/shop/east/1", None),
         ("", "/shop/east", list),
-        ("", "/v0/servers", found("/nacos", &Method::GET, "/nacos/v0/servers")),
+        ("", "/v0/servers", find_route("/nacos", &Method::GET, "/nacos/v0/servers")),
         ("/a/b", "/shop/east", list),
         ("/a/b", "/a/b", list),
         ("/a/b", "/a/b/shop/east", None),
     ] {
-        assert_eq!(found(context_path, &Method::GET, path), expected, "{context_path} {path}");
+        assert_eq!(find_route(context_path, &Method::GET, path), expected, "{context_path} {path}");
     }
     let routes = Routes::new(&table::ROWS, "/nacos");
     let RouteMatch::Route(route) = routes.find(&Method::GET, "/s%2Fp/east/") else {
@@ -102,10 +102,10 @@ fn path_parameters_match_one_segment() {
         Some((path, named.iter().rev().copied().collect::<Vec<_>>()))
     };
     assert_eq!(named("/nacos/prometheus"), targets(&[]));
-    let of = [("namespaceId", "a.b"), ("serviceName", "s%2Ft")];
-    assert_eq!(named("/nacos/prometheus/namespaceId/a.b"), targets(&of[..1]));
-    assert_eq!(named("/nacos/prometheus/namespaceId/a.b/service/s%2Ft"), targets(&of));
-    assert_eq!(named("/nacos/prometheus/namespaceId/a.b/service/s%2Ft/"), targets(&of));
+    let params = [("namespaceId", "a.b"), ("serviceName", "s%2Ft")];
+    assert_eq!(named("/nacos/prometheus/namespaceId/a.b"), targets(&params[..1]));
+    assert_eq!(named("/nacos/prometheus/namespaceId/a.b/service/s%2Ft"), targets(&params));
+    assert_eq!(named("/nacos/prometheus/namespaceId/a.b/service/s%2Ft/"), targets(&params));
     for path in [
         "/nacos/prometheus/namespaceId",
         "/nacos/prometheus/namespaceId/",
@@ -124,14 +124,15 @@ fn path_parameters_match_one_segment() {
 fn console_port_serves_only_console_routes() {
     for (context_path, before) in [("", ""), ("/c", "/c")] {
         let routes = Routes::for_console(&table::ROWS, context_path);
-        let there = |path: &str| matches!(routes.find(&Method::GET, path), RouteMatch::Route(_));
+        let is_served =
+            |path: &str| matches!(routes.find(&Method::GET, path), RouteMatch::Route(_));
         for path in ["/v3/console/cs/config/list", "/v3/auth/user/list", "/v1/console/namespaces"] {
-            assert!(there(&format!("{before}{path}")), "{path}");
+            assert!(is_served(&format!("{before}{path}")), "{path}");
         }
         for path in ["/v3/admin/core/state", "/v1/cs/configs", "/v3/client/ns/instance/list"] {
-            assert!(!there(&format!("{before}{path}")), "{path}");
+            assert!(!is_served(&format!("{before}{path}")), "{path}");
         }
-        assert!(!there("/nacos/v3/console/server/state"));
+        assert!(!is_served("/nacos/v3/console/server/state"));
     }
 }
 
@@ -156,8 +157,11 @@ fn paths_are_not_decoded_or_normalized() {
         "/nacos/v1/ns/instance%2flist",
         "/nacosmetrics",
     ] {
-        let found = found("/nacos", &Method::GET, path);
-        assert!(found.is_none_or(|(_, other)| other == route::PRODUCT_LIST), "{path} {found:?}");
+        let matched = find_route("/nacos", &Method::GET, path);
+        assert!(
+            matched.is_none_or(|(_, other)| other == route::PRODUCT_LIST),
+            "{path} {matched:?}"
+        );
     }
 }
 
@@ -177,12 +181,12 @@ fn routes_match_by_method() {
     ];
     for (method, verb) in table {
         let expected = verb.map(|verb| (verb, "/v1/ns/instance"));
-        assert_eq!(found("/nacos", &method, instance), expected, "{method}");
+        assert_eq!(find_route("/nacos", &method, instance), expected, "{method}");
     }
     // A route for any method accepts the known methods, not arbitrary names.
     let any = "/nacos/v1/ns/health/server";
-    assert!(found("/nacos", &Method::DELETE, any).is_some());
-    assert!(found("/nacos", &Method::TRACE, any).is_none());
+    assert!(find_route("/nacos", &Method::DELETE, any).is_some());
+    assert!(find_route("/nacos", &Method::TRACE, any).is_none());
     let routes = Routes::new(&table::ROWS, "/nacos");
     let RouteMatch::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
         panic!("there")
@@ -215,26 +219,26 @@ fn forwarded_addresses_require_a_trusted_proxy() {
 
 #[test]
 fn parses_query_form_and_multipart_parameters() {
-    let of = |query: &str, kind: &str, body: &'static str| {
+    let parse = |query: &str, kind: &str, body: &'static str| {
         let head = head(query, &[]);
         let body = bytes::Bytes::from_static(body.as_bytes());
         let mut files = Vec::new();
         let form = parameters(&head, &table::ROWS[0], kind, &body, &mut files);
-        let form = futures_lite::future::block_on(form).map_err(|refused| refused.text)?;
+        let form = futures_lite::future::block_on(form).map_err(|error| error.text)?;
         let pairs = form.iter().map(|(name, value)| format!("{name}={value}"));
         Ok::<_, std::borrow::Cow<'static, str>>((pairs.collect::<Vec<_>>(), files.len()))
     };
     let pairs = |pairs: &[&str]| pairs.iter().map(|pair| (*pair).to_owned()).collect::<Vec<_>>();
     let form = "application/x-www-form-urlencoded; charset=GBK";
-    assert_eq!(of("a=1", form, "b=%E4%BD%A0&"), Ok((pairs(&["a=1", "b=\u{4f60}"]), 0)));
-    assert_eq!(of("", form, "a=1%0A&b=2\r\n"), Ok((pairs(&["a=1\n", "b=2"]), 0)));
-    assert_eq!(of("a=1", "application/json", "{\"b\":2}"), Ok((pairs(&["a=1"]), 0)));
+    assert_eq!(parse("a=1", form, "b=%E4%BD%A0&"), Ok((pairs(&["a=1", "b=\u{4f60}"]), 0)));
+    assert_eq!(parse("", form, "a=1%0A&b=2\r\n"), Ok((pairs(&["a=1\n", "b=2"]), 0)));
+    assert_eq!(parse("a=1", "application/json", "{\"b\":2}"), Ok((pairs(&["a=1"]), 0)));
     let parts = "--x\r\nContent-Disposition: form-data; name=\"b\"\r\n\r\n2\r\n--x\r\n\
                  Content-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\n3\r\n--x--";
     let multipart = "multipart/form-data; boundary=x";
-    assert_eq!(of("a=1", multipart, parts), Ok((pairs(&["a=1", "b=2"]), 1)));
-    assert!(of("a=%", "", "").unwrap_err().starts_with("parameter 'a' has a %"));
-    assert!(of("", multipart, "--x").unwrap_err().starts_with("the multipart body has"));
+    assert_eq!(parse("a=1", multipart, parts), Ok((pairs(&["a=1", "b=2"]), 1)));
+    assert!(parse("a=%", "", "").unwrap_err().starts_with("parameter 'a' has a %"));
+    assert!(parse("", multipart, "--x").unwrap_err().starts_with("the multipart body has"));
 }
 
 /// Maximum size of a response's future: hyper moves it before the first poll, and a held poll keeps
@@ -246,6 +250,6 @@ fn response_future_is_small() {
     fn bytes<F>(_: impl FnOnce(Rc<Api>, ConnectionInfo, Request) -> F) -> usize {
         size_of::<F>()
     }
-    let bytes = bytes(|api, ends, request| api.handle(ends, request));
+    let bytes = bytes(|api, conn, request| api.handle(conn, request));
     assert!(bytes <= STATE_BYTES_MAX, "{bytes}");
 }

@@ -4,12 +4,12 @@ use nacre_runtime::executor::for_each;
 use std::collections::BinaryHeap;
 
 /// The smallest items so far.
-pub(super) struct Top<T> {
+pub(super) struct TopK<T> {
     heap: BinaryHeap<T>,
     capacity: usize,
 }
 
-impl<T: Ord> Top<T> {
+impl<T: Ord> TopK<T> {
     pub fn new(capacity: usize) -> Self {
         Self { heap: BinaryHeap::new(), capacity }
     }
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn page_matches_the_sorted_list() {
         let page = |skipped: usize, size: usize| {
-            let mut top = Top::new(skipped + size);
+            let mut top = TopK::new(skipped + size);
             (0..1_000).for_each(|number| top.push(number * 7 % 1_000));
             nacre_runtime::executor::run(top.into_page(skipped)).unwrap()
         };

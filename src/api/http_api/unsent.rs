@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Unread responses may always take this share of the heap limit, or one response.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Beyond that, they may only fill the heap up to this share of its limit. This is below the use at
-/// which state may not grow, so stalled readers do not block registrations.
+/// Beyond that, they may only fill the heap up to this share of its limit. This is below the
+/// threshold that stops state growth, so stalled readers do not block registrations.
 const OPPORTUNISTIC_PERCENT: u64 = 60;
 
 /// Bytes of the node's large responses that are not sent yet.
@@ -16,9 +16,9 @@ static UNSENT: AtomicU64 = AtomicU64::new(0);
 
 /// Counts a response as unsent until it is dropped.
 #[derive(Default)]
-pub(super) struct Unsent(u64);
+pub(super) struct UnsentBytes(u64);
 
-impl Unsent {
+impl UnsentBytes {
     /// Counts the response with this size if it is large. Fails if there is no memory to keep it.
     pub fn resize(&mut self, bytes: usize) -> Result<(), CallError> {
         if bytes <= heap::UNCHECKED_BYTES {
@@ -29,11 +29,11 @@ impl Unsent {
         let share = |percent| heap::limit() / 100 * percent;
         let has_share = others <= share(GUARANTEED_PERCENT)
             || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
-        if heap::counted(has_share) && heap::admit(0) { Ok(()) } else { Err(exhausted()) }
+        if heap::record_admission(has_share) && heap::admit(0) { Ok(()) } else { Err(exhausted()) }
     }
 }
 
-impl Drop for Unsent {
+impl Drop for UnsentBytes {
     fn drop(&mut self) {
         UNSENT.fetch_sub(self.0, Relaxed);
     }

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 /// The audited request; `None` if there is nothing to record.
 pub(super) fn request(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>> {
-    let (what, object) = match audit::is_enabled().then_some(request)? {
+    let (command, object) = match audit::is_enabled().then_some(request)? {
         Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),
         Request::User(
             UserChange::Add { name, .. }
@@ -31,7 +31,7 @@ pub(super) fn request(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>>
     };
     let source = Source {
         api: "admin",
-        route: format!("nacre {what}"),
+        route: format!("nacre {command}"),
         peer: format!("pid:{}", Pid::as_raw(peer.pid)),
         from: "local".to_owned(),
         ..Source::default()

@@ -31,7 +31,7 @@ pub const MANIFEST: &str = "manifest.json";
 /// The file with the records: length-prefixed chunks, each with its own checksum.
 pub const STATE: &str = "state.nacre";
 
-/// Format version of both files; others are rejected. An encrypted backup has the second one.
+/// Format version of both files; others are rejected. Encrypted backups use `ENCRYPTED_FORMAT`.
 pub const FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
 
@@ -44,7 +44,6 @@ pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 /// Size of a chunk's length prefix.
 pub const LENGTH_BYTES: usize = 4;
 
-/// Describes a backup.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     pub format: u32,
@@ -89,7 +88,6 @@ pub struct TableSummary {
     pub digest: String,
 }
 
-/// Why the manifest of a backup is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
     #[error("{MANIFEST} is invalid: {0}")]
@@ -119,10 +117,7 @@ impl Manifest {
     }
 
     /// The text of the file: the manifest and its own checksum.
-    ///
-    /// # Errors
-    /// Serialization has failed.
-    pub fn sealed(&self) -> Result<String, serde_json::Error> {
+    pub fn seal(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
         let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
         if let Some(sum) = self.stale_sum() {
@@ -131,14 +126,11 @@ impl Manifest {
         Ok(format!("{sealed:#}\n"))
     }
 
-    /// Parses and checks the text that [`Manifest::sealed`] wrote.
-    ///
-    /// # Errors
-    /// What is wrong with it.
+    /// Parses and checks the text that [`Manifest::seal`] wrote.
     pub fn unseal(text: &str) -> Result<Self, ManifestError> {
         let mut sealed: Value = serde_json::from_str(text)?;
         let format = &sealed["manifest"]["format"];
-        if ![FORMAT, ENCRYPTED_FORMAT].iter().any(|known| format == known) {
+        if ![FORMAT, ENCRYPTED_FORMAT].iter().any(|supported| format == supported) {
             return Err(ManifestError::Format(format.clone()));
         }
         let manifest: Self = serde_json::from_value(sealed["manifest"].take())?;
@@ -189,8 +181,8 @@ pub async fn write(
 ) -> CommandResult {
     let failed = |error: StoreError| CommandError::rejected(format!("backup failed: {error}"));
     let status = group.status();
-    let mut copied = group.copy().await.map_err(failed)?;
-    let families = copied.totals.0.iter().map(|(number, total)| {
+    let mut checkpoint = group.copy().await.map_err(failed)?;
+    let tables = checkpoint.totals.0.iter().map(|(number, total)| {
         let name =
             encoding::table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);
@@ -199,29 +191,29 @@ pub async fn write(
     out.part(json!({
         "node": format!("{:016x}", status.node),
         "cluster": format!("{:032x}", status.cluster),
-        "term": copied.term,
-        "index": copied.index,
+        "term": checkpoint.term,
+        "index": checkpoint.index,
         "stale": stale,
-        "families": families.collect::<BTreeMap<_, _>>(),
+        "families": tables.collect::<BTreeMap<_, _>>(),
     }))
     .await?;
-    let mut pieces = 0_u64;
-    while let Some(piece) = copied.chunks.next().await.map_err(failed)? {
-        pieces += 1;
-        out.bytes(piece).await?;
+    let mut chunk_count = 0_u64;
+    while let Some(chunk) = checkpoint.chunks.next().await.map_err(failed)? {
+        chunk_count += 1;
+        out.bytes(chunk).await?;
     }
-    Ok(json!({ "pieces": pieces }))
+    Ok(json!({ "pieces": chunk_count }))
 }
 
 /// The tool's side: writes a backup directory.
 #[derive(Debug)]
 pub struct BackupWriter {
     target: PathBuf,
-    draft: PathBuf,
+    temp_dir: PathBuf,
     file: File,
-    sum: Sha256,
+    hasher: Sha256,
     /// Encrypts the chunks.
-    vault: Option<DataKeyStore>,
+    key_store: Option<DataKeyStore>,
     head: Option<Value>,
     clock: Option<Value>,
     chunks: u64,
@@ -238,9 +230,9 @@ impl BackupWriter {
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
         let envelope = Envelope::read(&data.join(DIR));
         let create = |envelope: Envelope| Kms::new(envelope.kms).create_key();
-        let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
+        let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
         let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
-        let mut writer = Self::new(target, vault.map_err(no_backup)?)?;
+        let mut writer = Self::new(target, key_store.map_err(no_backup)?)?;
         writer.clock = super::restore::read_clock(data);
         Ok(writer)
     }
@@ -249,7 +241,7 @@ impl BackupWriter {
     ///
     /// # Errors
     /// The target exists and is not empty, or the directory cannot be created.
-    pub fn new(target: &Path, vault: Option<DataKeyStore>) -> Result<Self, CommandError> {
+    pub fn new(target: &Path, key_store: Option<DataKeyStore>) -> Result<Self, CommandError> {
         let path = target.display();
         if fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
             let text = format!("{path} is not empty; specify a new or empty directory");
@@ -259,28 +251,28 @@ impl BackupWriter {
             |error: io::Error| CommandError::cannot_run(format!("cannot create {path}: {error}"));
         let name =
             target.file_name().ok_or_else(|| create_error(io::ErrorKind::InvalidInput.into()))?;
-        let mut draft = name.to_owned();
-        draft.push(format!(".partial-{}", std::process::id()));
-        let draft = target.with_file_name(draft);
+        let mut temp_dir = name.to_owned();
+        temp_dir.push(format!(".partial-{}", std::process::id()));
+        let temp_dir = target.with_file_name(temp_dir);
         // A killed process with the same pid may have left one.
-        let _ = fs::remove_dir_all(&draft);
+        let _ = fs::remove_dir_all(&temp_dir);
         DirBuilder::new()
             .recursive(true)
             .mode(DIRECTORY_MODE)
-            .create(&draft)
+            .create(&temp_dir)
             .map_err(create_error)?;
-        let file = new_file(&draft.join(STATE)).map_err(create_error)?;
+        let file = new_file(&temp_dir.join(STATE)).map_err(create_error)?;
         let (sum, target) = (Sha256::new(), target.to_owned());
-        let (head, pieces, bytes, is_done) = (None, 0, 0, false);
+        let (head, chunk_count, bytes, is_done) = (None, 0, 0, false);
         Ok(Self {
             target,
-            draft,
+            temp_dir,
             file,
-            sum,
-            vault,
+            hasher: sum,
+            key_store,
             head,
             clock: None,
-            chunks: pieces,
+            chunks: chunk_count,
             bytes,
             is_done,
         })
@@ -303,11 +295,11 @@ impl BackupWriter {
         manifest.database = database;
         let saved = (|| {
             self.file.sync_all()?;
-            let mut file = new_file(&self.draft.join(MANIFEST))?;
-            file.write_all(manifest.sealed()?.as_bytes())?;
+            let mut file = new_file(&self.temp_dir.join(MANIFEST))?;
+            file.write_all(manifest.seal()?.as_bytes())?;
             file.sync_all()?;
-            File::open(&self.draft)?.sync_all()?;
-            fs::rename(&self.draft, &self.target)?;
+            File::open(&self.temp_dir)?.sync_all()?;
+            fs::rename(&self.temp_dir, &self.target)?;
             self.is_done = true;
             match self.target.parent().filter(|parent| !parent.as_os_str().is_empty()) {
                 Some(parent) => File::open(parent)?.sync_all(),
@@ -326,7 +318,7 @@ impl BackupWriter {
             return None;
         }
         Some(Manifest {
-            format: if self.vault.is_some() { ENCRYPTED_FORMAT } else { FORMAT },
+            format: if self.key_store.is_some() { ENCRYPTED_FORMAT } else { FORMAT },
             version: env!("CARGO_PKG_VERSION").to_owned(),
             made_ms,
             node: head["node"].as_str()?.to_owned(),
@@ -336,8 +328,8 @@ impl BackupWriter {
             families: serde_json::from_value(head["families"].clone()).ok()?,
             pieces: self.chunks,
             bytes: self.bytes,
-            sha256: hex::encode(std::mem::take(&mut self.sum).finalize()),
-            key: self.vault.as_ref().map(|vault| vault.envelope.clone()),
+            sha256: hex::encode(std::mem::take(&mut self.hasher).finalize()),
+            key: self.key_store.as_ref().map(|key_store| key_store.envelope.clone()),
             database: None,
             stale: head["stale"].as_str().map(str::to_owned),
             clock: self.clock.take(),
@@ -345,10 +337,10 @@ impl BackupWriter {
     }
 
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.sum.update(bytes);
+        self.hasher.update(bytes);
         self.bytes += bytes.len() as u64;
-        let shown = self.draft.join(STATE).display().to_string();
-        self.file.write_all(bytes).map_err(|error| io::Error::other(format!("{shown}: {error}")))
+        let path = self.temp_dir.join(STATE).display().to_string();
+        self.file.write_all(bytes).map_err(|error| io::Error::other(format!("{path}: {error}")))
     }
 }
 
@@ -359,8 +351,8 @@ impl Sink for BackupWriter {
     }
 
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let sealed = match &self.vault {
-            Some(vault) => Some(vault.key.seal(&self.chunks.to_le_bytes(), bytes)?),
+        let sealed = match &self.key_store {
+            Some(key_store) => Some(key_store.key.seal(&self.chunks.to_le_bytes(), bytes)?),
             None => None,
         };
         let bytes = sealed.as_deref().unwrap_or(bytes);
@@ -375,7 +367,7 @@ impl Sink for BackupWriter {
 impl Drop for BackupWriter {
     fn drop(&mut self) {
         if !self.is_done {
-            let _ = fs::remove_dir_all(&self.draft);
+            let _ = fs::remove_dir_all(&self.temp_dir);
         }
     }
 }
@@ -384,7 +376,6 @@ fn new_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(path)
 }
 
-/// The result, as text.
 pub fn text(manifest: &Manifest, target: &Path) -> String {
     let count = |table: &TableSummary| display::count(table.records, labels::table(&table.name));
     let counts: Vec<String> = manifest.families.values().map(count).collect();
@@ -431,11 +422,11 @@ pub fn list(directory: &Path) -> Result<Vec<Value>, CommandError> {
 }
 
 fn find(path: &Path, depth: usize, rows: &mut Vec<Value>) {
-    let shown = path.display().to_string();
-    let invalid = |error: String| json!({ "path": shown, "warning": error });
+    let path_text = path.display().to_string();
+    let invalid = |error: String| json!({ "path": path_text, "warning": error });
     match read_manifest(path).map(|text| Manifest::unseal(&text)) {
         Ok(Ok(manifest)) => rows.push(json!({
-            "path": shown,
+            "path": path_text,
             "time": display::time(manifest.made_ms),
             "index": manifest.index,
             "warning": manifest.stale.map(|reason| format!("may be stale: {reason}")),
@@ -476,7 +467,7 @@ mod tests {
     use super::*;
 
     fn manifest() -> Manifest {
-        let family =
+        let table =
             TableSummary { name: "config".to_owned(), records: 3, digest: "00ff".to_owned() };
         Manifest {
             format: FORMAT,
@@ -486,7 +477,7 @@ mod tests {
             cluster: "c".to_owned(),
             term: 2,
             index: 9,
-            families: BTreeMap::from([(1, family)]),
+            families: BTreeMap::from([(1, table)]),
             pieces: 1,
             bytes: 10,
             sha256: "x".to_owned(),
@@ -499,16 +490,16 @@ mod tests {
 
     #[test]
     fn manifest_round_trips_and_detects_changes() {
-        let sealed = manifest().sealed().unwrap();
+        let sealed = manifest().seal().unwrap();
         assert_eq!(Manifest::unseal(&sealed).unwrap(), manifest());
         assert_eq!(manifest().totals().unwrap().0[&1].digest, 0xff);
-        for (what, by) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
-            assert!(sealed.contains(what));
-            let why = Manifest::unseal(&sealed.replace(what, by)).unwrap_err().to_string();
-            assert!(why.contains("checksum mismatch"), "{why}");
+        for (from, to) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
+            assert!(sealed.contains(from));
+            let error = Manifest::unseal(&sealed.replace(from, to)).unwrap_err().to_string();
+            assert!(error.contains("checksum mismatch"), "{error}");
         }
-        let beside = Manifest { database: Some("db".to_owned()), ..manifest() };
-        assert_eq!(Manifest::unseal(&beside.sealed().unwrap()).unwrap(), beside);
+        let with_database = Manifest { database: Some("db".to_owned()), ..manifest() };
+        assert_eq!(Manifest::unseal(&with_database.seal().unwrap()).unwrap(), with_database);
         let newer = sealed.replace("\"format\": 1", "\"format\": 3");
         assert!(Manifest::unseal(&newer).unwrap_err().to_string().contains("unsupported format 3"));
         for text in ["", "{", "[]", "null"] {

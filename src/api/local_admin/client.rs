@@ -42,13 +42,13 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
 /// The node rejected the request, the response timed out, or the sink failed.
 pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> CommandResult {
     let io_error = |error: io::Error| {
-        let what = match error.kind() {
+        let reason = match error.kind() {
             io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
                 format!("timed out after {} s", LINE_TIMEOUT.as_secs())
             }
             _ => error.to_string(),
         };
-        CommandError::cannot_run(format!("no response from the node: {what}; see its log"))
+        CommandError::cannot_run(format!("no response from the node: {reason}; see its log"))
     };
     stream.set_read_timeout(Some(LINE_TIMEOUT)).map_err(io_error)?;
     stream.set_write_timeout(Some(LINE_TIMEOUT)).map_err(io_error)?;

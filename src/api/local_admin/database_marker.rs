@@ -7,13 +7,10 @@ use std::path::Path;
 const FILE: &str = "database";
 
 /// Records which database the node uses; `None` for the embedded store.
-///
-/// # Errors
-/// The file cannot be written or removed.
 pub fn write(data: &Path, database: Option<&str>) -> io::Result<()> {
     let file = data.join(FILE);
     match database {
-        // Nothing is written on a full disk if nothing has changed.
+        // Skips the write if nothing has changed, so that this works on a full disk.
         _ if read(data).as_deref() == database => Ok(()),
         Some(database) => std::fs::write(file, format!("{database}\n")),
         None => match std::fs::remove_file(file) {

@@ -8,7 +8,7 @@ use std::fmt::Display;
 pub use nacre_transport::http1::date::plain_date as time;
 
 /// Escapes the control characters in a client's text.
-pub fn safe(text: &str) -> String {
+pub fn escape(text: &str) -> String {
     nacre_runtime::escape::line(text).into_owned()
 }
 
@@ -17,8 +17,8 @@ pub fn plain(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) if text.is_empty() => "-".to_owned(),
-        Value::String(text) => safe(text),
-        Value::Bool(is) => if *is { "yes" } else { "no" }.to_owned(),
+        Value::String(text) => escape(text),
+        Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),
         other => other.to_string(),
     }
 }
@@ -46,13 +46,13 @@ pub fn columns(lines: &[Vec<String>]) -> String {
     }
     let mut text = String::new();
     for line in lines {
-        let mut shown = String::new();
+        let mut row = String::new();
         for (cell, width) in line.iter().zip(&widths) {
-            shown.push_str(cell);
+            row.push_str(cell);
             let missing = width - cell.chars().count() + 2;
-            shown.extend(std::iter::repeat_n(' ', missing));
+            row.extend(std::iter::repeat_n(' ', missing));
         }
-        text.push_str(shown.trim_end());
+        text.push_str(row.trim_end());
         text.push('\n');
     }
     text

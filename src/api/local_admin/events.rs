@@ -37,7 +37,7 @@ pub async fn watch(
         ))
     })?;
     let kind = |name: &String| {
-        let at = KINDS.iter().position(|known| known == name);
+        let at = KINDS.iter().position(|kind_name| kind_name == name);
         let unknown = || {
             CommandError::rejected(format!(
                 "invalid kind {name}: expected one of {}",
@@ -55,13 +55,15 @@ pub async fn watch(
     let rejected =
         |rejected: nacre_shards::message::result::CallError| CommandError::rejected(rejected.text);
     let mut reader =
-        EventReader::begin(shard_client, cores, filter, &request.resume).await.map_err(rejected)?;
+        EventReader::open(shard_client, cores, filter, &request.resume).await.map_err(rejected)?;
     let mut batch = EventBatch { events: Vec::new(), is_lost: false };
     loop {
         let events: Vec<_> = batch.events.iter().map(|event| event_json(event)).collect();
         // Sent even without events: only a write detects that the tool has exited.
-        out.part(json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume() }))
-            .await?;
+        out.part(
+            json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume_token() }),
+        )
+        .await?;
         batch = reader.next().await.map_err(rejected)?;
     }
 }
@@ -157,7 +159,6 @@ impl<W: Write> Sink for Printer<W> {
     }
 }
 
-/// Formats one event as human-readable text.
 fn line(event: &Value) -> String {
     let field = |name: &str| display::plain(&event[name]);
     let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();

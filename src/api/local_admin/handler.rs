@@ -45,14 +45,13 @@ pub struct StatusSettings {
 pub struct AdminContext {
     pub settings: StatusSettings,
     pub readiness: Readiness,
-    /// The nodes of the cluster.
     pub members: Members,
     pub metrics: Arc<Metrics>,
     /// The metrics of the Raft core.
     pub core_metrics: metrics::Core,
     pub node: Arc<Node>,
     pub shard_client: ShardClient,
-    pub durable: Rc<ReplicaHandle>,
+    pub replica: Rc<ReplicaHandle>,
     pub locks: Rc<LockService>,
     /// `None` if the Kubernetes sync is disabled.
     pub confirm_deletions: Option<ConfirmDeletions>,
@@ -74,36 +73,32 @@ impl AdminHandler {
     /// Must be called on the Raft core.
     ///
     /// # Errors
-    /// The open-files limit.
+    /// The open-files limit is reached.
     pub fn new(context: AdminContext) -> std::io::Result<Self> {
         let core_query = CoreQuery::new(context.shard_client.clone(), context.node.cores);
         Ok(Self { context: Rc::new(context), core_query, watchers: Rc::default() })
     }
 
-    /// Handles one request.
-    ///
-    /// # Errors
-    /// The request is rejected, has failed, or cannot be served now.
     pub async fn handle(&self, request: Request, out: &mut impl ResponseWriter) -> CommandResult {
         match request {
-            Request::Status => Ok(status::field(self).await),
+            Request::Status => Ok(status::collect(self).await),
             Request::Store => Ok(status::store_json(&self.group()?.status())),
             Request::Services(listing) => lists::services(self, &listing, out).await,
             Request::Clients(listing) => lists::clients(self, &listing, out).await,
             Request::Configs(listing) => {
-                let tables = self.context.durable.tables.clone();
+                let tables = self.context.replica.tables.clone();
                 self.group()?;
                 lists::configs(&tables, Some(self), &listing, out).await
             }
             Request::Users => {
                 self.group()?;
-                users::list(&self.context.durable.tables, out).await
+                users::list(&self.context.replica.tables, out).await
             }
             Request::User(change) => {
                 self.group()?;
-                let durable = &self.context.durable;
-                let put = async |command| durable.put(command).await;
-                users::change(&durable.tables, put, &change).await
+                let replica = &self.context.replica;
+                let put = async |command| replica.put(command).await;
+                users::change(&replica.tables, put, &change).await
             }
             Request::Member(change) => {
                 audit::describe(&change);
@@ -112,9 +107,9 @@ impl AdminHandler {
             Request::UnblockLocks => unblock_locks(&self.context).await,
             Request::ConfirmKubernetesDeletions => confirm_deletions(&self.context),
             Request::Backup => {
-                let (group, AdminContext { readiness, settings: configured, .. }) =
+                let (group, AdminContext { readiness, settings, .. }) =
                     (self.group()?, &*self.context);
-                let stale = staleness::check_running(&group, readiness, &configured.data).await;
+                let stale = staleness::check_running(&group, readiness, &settings.data).await;
                 backup::write(&group, stale, out).await
             }
             Request::Trace(target) => trace::trace(self, &target, out).await,
@@ -126,7 +121,7 @@ impl AdminHandler {
     pub fn group(&self) -> Result<Group<Replica>, CommandError> {
         let starting =
             || CommandError::cannot_run("the node is still replaying its log; retry shortly");
-        self.context.durable.group().ok_or_else(starting)
+        self.context.replica.group().ok_or_else(starting)
     }
 
     /// A permit for one event watcher; `None` if there are [`events::WATCHERS_MAX`] already.
@@ -135,14 +130,13 @@ impl AdminHandler {
         is_free.then(|| self.watchers.clone())
     }
 
-    /// All cores of the node.
     pub fn cores(&self) -> impl Iterator<Item = Core> + use<> {
         self.core_query.cores()
     }
 
     /// Queries one core; `None` on a timeout.
-    pub async fn inspect(&self, core: Core, look: Inspection) -> Option<InspectionReply> {
-        self.core_query.inspect(core, look).await
+    pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
+        self.core_query.inspect(core, inspection).await
     }
 
     /// Adds up the counters of all cores, in the order of the query. Cores that do not respond are

@@ -4,7 +4,7 @@ use super::labels;
 use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable};
 use nacre_node::kms::open_files;
 use nacre_storage::raft::Directory;
-use nacre_storage::raft::check::{CheckReport, LogReport, StateReport, Thoroughness, look};
+use nacre_storage::raft::check::{CheckReport, LogReport, StateReport, Thoroughness, file_report};
 use nacre_storage::raft::encoding::table;
 use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use std::path::Path;
 /// Describes the files in a directory as text or JSON. Returns the text and an exit code.
 pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
     let opened = open_files(Directory::existing(dir));
-    let report = match opened.and_then(|files| look(&*files, Thoroughness::Quick)) {
+    let report = match opened.and_then(|files| file_report(&*files, Thoroughness::Quick)) {
         Ok(report) => report,
         Err(error) => return unreadable(dir, &error),
     };
@@ -64,8 +64,8 @@ fn describe_log(log: &LogReport) -> Value {
 }
 
 fn describe_state(state: &StateReport) -> Value {
-    let families = state.found.0.iter().map(|(family, total)| {
-        let name = table(*family).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+    let tables = state.found.0.iter().map(|(number, total)| {
+        let name = table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);
         (name.to_lowercase(), json!({ "records": total.count, "digest": digest }))
     });
@@ -76,7 +76,7 @@ fn describe_state(state: &StateReport) -> Value {
             "since": describe_id(*state.head.membership.log_id()),
             "members": describe_members(state.head.membership.membership()),
         },
-        "families": families.collect::<serde_json::Map<_, _>>(),
+        "families": tables.collect::<serde_json::Map<_, _>>(),
     })
 }
 

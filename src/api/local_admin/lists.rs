@@ -3,7 +3,7 @@
 
 use super::display;
 use super::handler::AdminHandler;
-use super::wire::{CommandError, CommandResult, Listing, ROWS_MAX, ResponseWriter};
+use super::wire::{CommandError, CommandResult, ListRequest, ROWS_MAX, ResponseWriter};
 use nacre_runtime::executor;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::table::Tables;
@@ -17,7 +17,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 /// Parses the cursor of a list: two numbers, opaque to the caller.
-fn parse_cursor(listing: &Listing) -> Result<(u32, u32), CommandError> {
+fn parse_cursor(listing: &ListRequest) -> Result<(u32, u32), CommandError> {
     let Some(text) = &listing.from else { return Ok((0, 0)) };
     let parsed = text.split_once('.').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
     parsed.ok_or_else(|| {
@@ -27,11 +27,11 @@ fn parse_cursor(listing: &Listing) -> Result<(u32, u32), CommandError> {
     })
 }
 
-fn row_limit(listing: &Listing) -> usize {
+fn row_limit(listing: &ListRequest) -> usize {
     listing.limit.clamp(1, ROWS_MAX)
 }
 
-fn row_filter(listing: &Listing, rows: usize) -> RowFilter {
+fn row_filter(listing: &ListRequest, rows: usize) -> RowFilter {
     RowFilter {
         namespace: listing.namespace.clone(),
         text: listing.name.clone(),
@@ -49,7 +49,7 @@ fn trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
 /// same core begins.
 async fn scan_cores(
     handler: &AdminHandler,
-    listing: &Listing,
+    listing: &ListRequest,
     query: impl Fn(u32, RowFilter) -> Inspection,
     mut send: impl AsyncFnMut(InspectionReply, u32) -> Result<Sent, CommandError>,
 ) -> CommandResult {
@@ -82,7 +82,7 @@ type Sent = Option<(usize, Option<u32>)>;
 /// The services of all cores, each with its number of subscribers.
 pub async fn services(
     handler: &AdminHandler,
-    listing: &Listing,
+    listing: &ListRequest,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
     let query = |from, filter| Inspection::Services { from, filter };
@@ -115,10 +115,9 @@ fn service(row: &ServiceRow, core: u32, subscribers: u64) -> Value {
     })
 }
 
-/// The clients of all cores.
 pub async fn clients(
     handler: &AdminHandler,
-    listing: &Listing,
+    listing: &ListRequest,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
     let query = |from, filter| Inspection::Clients { from, filter };
@@ -153,7 +152,7 @@ fn client(row: &ClientRow, core: u32) -> Value {
 pub async fn configs(
     tables: &Tables,
     handler: Option<&AdminHandler>,
-    listing: &Listing,
+    listing: &ListRequest,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
     let mut at = parse_cursor(listing)?;
@@ -162,13 +161,13 @@ pub async fn configs(
         if left == 0 {
             return Ok(trailer(Some(at), &[]));
         }
-        let found = walk(tables, listing, &mut at, left);
-        left -= found.len();
-        let mut rows: Vec<Value> = found.iter().map(|entry| config(entry)).collect();
+        let entries = scan_step(tables, listing, &mut at, left);
+        left -= entries.len();
+        let mut rows: Vec<Value> = entries.iter().map(|entry| config(entry)).collect();
         if let Some(handler) = handler {
             executor::yield_now().await;
             if !rows.is_empty() {
-                let keys: Vec<ConfigKey> = found.iter().map(|entry| entry.key.clone()).collect();
+                let keys: Vec<ConfigKey> = entries.iter().map(|entry| entry.key.clone()).collect();
                 let query = || Inspection::Listeners { configs: keys.clone() };
                 let listeners = handler.sum(keys.len(), query).await;
                 for (row, listeners) in rows.iter_mut().zip(listeners) {
@@ -185,33 +184,33 @@ pub async fn configs(
 
 /// One bounded step through the tables. `at` is the slot and the position in it; advanced to where
 /// the next step begins.
-fn walk(
+fn scan_step(
     tables: &Tables,
-    listing: &Listing,
+    listing: &ListRequest,
     at: &mut (u32, u32),
     rows_max: usize,
 ) -> Vec<Arc<Entry>> {
-    let mut found = Vec::new();
+    let mut matched = Vec::new();
     let mut visits = 0;
     while at.0 < SLOTS && visits < INSPECTION_VISITS_MAX {
         let slot = tables.slot(at.0);
         let entries = slot.entries();
         for entry in entries.iter().skip(at.1 as usize) {
-            if found.len() >= rows_max.min(INSPECTION_ROWS_MAX) {
-                return found;
+            if matched.len() >= rows_max.min(INSPECTION_ROWS_MAX) {
+                return matched;
             }
             visits += 1;
             at.1 += 1;
             let name = entry.key.name();
             let in_namespace = listing.namespace.as_deref().is_none_or(|ns| ns == name.namespace);
             if in_namespace && name.data_id.contains(&listing.name) {
-                found.push(entry.clone());
+                matched.push(entry.clone());
             }
         }
         visits += 1;
         *at = (at.0 + 1, 0);
     }
-    found
+    matched
 }
 
 fn config(entry: &Entry) -> Value {
@@ -231,10 +230,10 @@ fn config(entry: &Entry) -> Value {
 }
 
 /// The list as text: the rows, and how to get the remaining ones.
-pub fn text(what: &str, parts: &[Value], done: &Value) -> String {
+pub fn text(noun: &str, parts: &[Value], done: &Value) -> String {
     let mut rows: Vec<Value> =
         parts.iter().flat_map(|part| part.as_array().cloned()).flatten().collect();
-    let heads: &[(&str, &str)] = match what {
+    let heads: &[(&str, &str)] = match noun {
         "services" => &[
             ("NAMESPACE", "namespace"),
             ("GROUP", "group"),
@@ -278,18 +277,17 @@ pub fn text(what: &str, parts: &[Value], done: &Value) -> String {
     };
     rows.sort_by_cached_key(key);
     let mut text =
-        if rows.is_empty() { format!("no {what}\n") } else { display::table(heads, rows.iter()) };
+        if rows.is_empty() { format!("no {noun}\n") } else { display::table(heads, rows.iter()) };
     if let Some(next) = done["next"].as_str() {
         let _ = writeln!(text, "more rows may follow: use --from {next}, or a larger --limit");
     }
     for core in done["silent_cores"].as_array().into_iter().flatten() {
-        let _ = writeln!(text, "core {core} IS NOT RESPONDING: its {what} are missing");
+        let _ = writeln!(text, "core {core} IS NOT RESPONDING: its {noun} are missing");
     }
     text
 }
 
-/// The list as JSON.
-pub fn json(what: &str, parts: Vec<Value>, done: &Value) -> Value {
+pub fn json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
     let rows: Vec<Value> = parts
         .into_iter()
         .flat_map(|part| match part {
@@ -297,5 +295,5 @@ pub fn json(what: &str, parts: Vec<Value>, done: &Value) -> Value {
             other => vec![other],
         })
         .collect();
-    json!({ what: rows, "next": done["next"], "silent_cores": done["silent_cores"] })
+    json!({ noun: rows, "next": done["next"], "silent_cores": done["silent_cores"] })
 }

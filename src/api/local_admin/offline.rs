@@ -18,14 +18,12 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Handles a request from the files.
-///
 /// # Errors
 /// The store cannot be opened or is corrupt, or the files do not contain the data.
 pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandResult {
-    let only_running = |what: &str| {
+    let only_running = |reason: &str| {
         Err(CommandError::cannot_run(format!(
-            "no node is running on {}: {what}; start it and retry",
+            "no node is running on {}: {reason}; start it and retry",
             data.display()
         )))
     };
@@ -102,7 +100,7 @@ fn with_store(
         return Err(CommandError::cannot_run(text));
     }
     let files = open_files(Directory::existing(&data.join(DIR))).map_err(open_error)?;
-    let checked = check::look(&*files, Thoroughness::Thorough);
+    let checked = check::file_report(&*files, Thoroughness::Thorough);
     if let Some(finding) = checked.map_err(open_error)?.findings.first() {
         let text =
             format!("WRONG {finding}\nrun `nacre verify` for all findings and recovery steps");
@@ -111,7 +109,7 @@ fn with_store(
     let core_waker = Arc::new(CoreWaker::new(event_fd().map_err(open_error)?));
     let disk = Disk::start(store).map_err(open_error)?;
     let result = cores::run_here(async {
-        let durable: Rc<ReplicaHandle> = ReplicaHandle::new(core_waker, Arc::default());
+        let replica: Rc<ReplicaHandle> = ReplicaHandle::new(core_waker, Arc::default());
         // The reserve of free disk space may be used: no clients are served.
         let settings = Settings {
             reserve_bytes: 0,
@@ -119,7 +117,7 @@ fn with_store(
             applies_whole_log: is_read_only,
             ..Settings::default()
         };
-        let opened = durable.open_group(disk, settings).await;
+        let opened = replica.open_group(disk, settings).await;
         let group = opened.map_err(|error| match error {
             StoreError::Corrupt(_) => CommandError::rejected(error.message()),
             other => CommandError::cannot_run(other.message()),

@@ -33,17 +33,18 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let envelope = Envelope::read(&dir).map_err(failed)?;
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
     // The backup gets a key of its own. The store keeps its key, which other files use too.
-    let backup_vault = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
-    let vault = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.open_key(envelope));
-    let vault = vault.transpose().map_err(failed)?;
+    let backup_key_store = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
+    let key_store = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.open_key(envelope));
+    let key_store = key_store.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
-    let mut writer = BackupWriter::new(&backup, backup_vault)?;
+    let mut writer = BackupWriter::new(&backup, backup_key_store)?;
     let done = offline::handle(data, &Request::Backup, &mut writer)?;
     writer.finish(&done, now_ms, database_marker::read(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
     // The first member records its address when it starts.
     let address = String::new();
-    let draft = restore::create_draft(&backup, (&manifest, key), data, (address, vault.as_ref()))?;
+    let draft =
+        restore::create_draft(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
     // Renamed first, because a later attempt deletes a draft.
     let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
     fs::rename(draft, &previous).map_err(failed)?;

@@ -42,9 +42,9 @@ pub fn is_interrupted(data: &Path) -> bool {
 /// # Errors
 /// The key service is unavailable, or the directory cannot be written.
 pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<String, CommandError> {
-    let shown = data.display();
+    let path = data.display();
     let failed =
-        |error: io::Error| CommandError::cannot_run(format!("failed to reset {shown}: {error}"));
+        |error: io::Error| CommandError::cannot_run(format!("failed to reset {path}: {error}"));
     let encryption = Encryption::find(data, configured);
     // The new key is written first, so that no interruption leaves a node that starts unencrypted.
     let next = data.join(NEXT);
@@ -52,8 +52,8 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     match encryption {
         Encryption::Off => {}
         Encryption::On(kms) => {
-            let vault = kms.create_key().map_err(failed)?;
-            Directory::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
+            let key_store = kms.create_key().map_err(failed)?;
+            Directory::new(&next).and_then(|_| key_store.envelope.write(&next)).map_err(failed)?;
         }
         Encryption::UnknownService(reason) => {
             let marked = Directory::new(&next).and_then(|_| File::create(next.join(NEEDS_KEY)));
@@ -68,7 +68,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
         File::open(data).and_then(|directory| directory.sync_all()).map_err(failed)?;
     }
     Ok(format!(
-        "{shown}: reset; start the node with the member list to join a cluster\n{note}{}",
+        "{path}: reset; start the node with the member list to join a cluster\n{note}{}",
         previous_line(previous.as_deref())
     ))
 }
@@ -91,17 +91,19 @@ impl Encryption {
         let unknown = |reason: &dyn fmt::Display| {
             Self::UnknownService(format!("the key service of the old data is unknown ({reason})"))
         };
-        let mut found = Self::Off;
+        let mut encryption = Self::Off;
         // Only the new store has a key after an interruption between the renames.
         for store in [DIR, DRAFT, NEXT].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
-                Ok(None) if store.join(NEEDS_KEY).exists() => found = unknown(&"lost in a reset"),
+                Ok(None) if store.join(NEEDS_KEY).exists() => {
+                    encryption = unknown(&"lost in a reset")
+                }
                 Ok(None) => {}
-                Err(error) => found = unknown(&error),
+                Err(error) => encryption = unknown(&error),
             }
         }
-        found
+        encryption
     }
 }
 

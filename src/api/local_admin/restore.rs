@@ -36,9 +36,6 @@ pub fn is_interrupted(data: &Path) -> bool {
 }
 
 /// Checks a whole backup against its checksums. Returns its manifest.
-///
-/// # Errors
-/// What is wrong with it, or why it cannot be read.
 pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey), CommandError> {
     let unreadable = |error: io::Error| {
         CommandError::cannot_run(format!(
@@ -51,7 +48,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
         |reason: String| CommandError::rejected(format!("WRONG {}: {reason}", backup.display()));
     let manifest = Manifest::unseal(&text).map_err(|error| corrupt(error.to_string()))?;
     let expected = manifest.totals().map_err(|error| corrupt(error.to_string()))?;
-    let mut found = Totals::default();
+    let mut actual = Totals::default();
     let key =
         backup_key(&manifest, kms).map_err(|error| CommandError::cannot_run(error.to_string()))?;
     let chunks = ChunkReader::open(backup, key.clone());
@@ -61,7 +58,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
         for record in take_chunk(chunk).map_err(|reason| corrupt(format!("{STATE}: {reason}")))? {
             let value = record.value.unwrap_or_default();
             let checksum = record_checksum(record.table, &record.key, &value);
-            found.add(record.table as u8, checksum, value.len());
+            actual.add(record.table as u8, checksum, value.len());
         }
     }
     let sum = hex::encode(chunks.sum.finalize());
@@ -72,7 +69,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
             chunks.bytes, chunks.count, manifest.bytes, manifest.pieces, manifest.sha256
         )));
     }
-    if found != expected {
+    if actual != expected {
         return Err(corrupt(format!("the records in {STATE} do not match {MANIFEST}")));
     }
     Ok((manifest, key))
@@ -88,7 +85,6 @@ fn backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
     Ok(Some(kms.open_key(envelope.clone())?.key))
 }
 
-/// How to restore.
 #[derive(Debug)]
 pub struct RestoreOptions<'a> {
     /// The address that the store records for the node.
@@ -113,33 +109,33 @@ pub fn restore(
     data: &Path,
     options: RestoreOptions<'_>,
 ) -> Result<String, CommandError> {
-    let shown = data.display();
+    let path = data.display();
     let write_error =
-        |error: io::Error| CommandError::cannot_run(format!("failed to write {shown}: {error}"));
+        |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
     for entry in fs::read_dir(data).map_err(write_error)? {
         let name = entry.map_err(write_error)?.file_name();
-        if !options.replaces && !IGNORED_ENTRIES.iter().any(|known| name == *known) {
+        if !options.replaces && !IGNORED_ENTRIES.iter().any(|ignored| name == *ignored) {
             return Err(CommandError::rejected(format!(
-                "{shown} is not empty: it contains {}; restore into an empty directory, or set its \
+                "{path} is not empty: it contains {}; restore into an empty directory, or set its \
                  data aside with --replace",
                 name.display()
             )));
         }
     }
-    let vault = new_vault(manifest, data, &options);
-    let vault = vault.map_err(|error| CommandError::cannot_run(error.to_string()))?;
+    let key_store = new_key_store(manifest, data, &options);
+    let key_store = key_store.map_err(|error| CommandError::cannot_run(error.to_string()))?;
     // The existing data stays in place until the new store is complete.
-    let draft = create_draft(backup, (manifest, key), data, (options.address, vault.as_ref()))?;
+    let draft = create_draft(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
     let previous = reset::set_aside(data, &[], options.now_ms).map_err(write_error)?;
     restore_clock(manifest, data).map_err(write_error)?;
     fs::rename(draft, data.join(DIR)).map_err(write_error)?;
     File::open(data).and_then(|directory| directory.sync_all()).map_err(write_error)?;
     Ok(format!(
-        "{shown}: restored the backup up to log entry {} as the first node of a new cluster; start \
-         it with `nacre --data {shown}`. For a cluster, add the member list and start the other \
+        "{path}: restored the backup up to log entry {} as the first node of a new cluster; start \
+         it with `nacre --data {path}`. For a cluster, add the member list and start the other \
          nodes with empty data directories\nencryption at rest: {}\n{}{}",
         manifest.index,
-        if vault.is_some() { "on" } else { "off" },
+        if key_store.is_some() { "on" } else { "off" },
         reset::previous_line(previous.as_deref()),
         backup::warnings(manifest)
     ))
@@ -147,7 +143,7 @@ pub fn restore(
 
 /// The key of the new store. It is encrypted if the settings, the replaced store or the backup name
 /// a key service, in this order.
-fn new_vault(
+fn new_key_store(
     manifest: &Manifest,
     data: &Path,
     options: &RestoreOptions<'_>,
@@ -189,11 +185,11 @@ pub(super) fn create_draft(
     backup: &Path,
     (manifest, key): (&Manifest, BackupKey),
     data: &Path,
-    (address, vault): (String, Option<&DataKeyStore>),
+    (address, key_store): (String, Option<&DataKeyStore>),
 ) -> Result<PathBuf, CommandError> {
-    let shown = data.display();
+    let path = data.display();
     let write_error =
-        |error: io::Error| CommandError::cannot_run(format!("failed to write {shown}: {error}"));
+        |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
     let draft = data.join(DRAFT);
     // Left by an earlier attempt.
     match fs::remove_dir_all(&draft) {
@@ -202,12 +198,13 @@ pub(super) fn create_draft(
     }
     let totals = manifest.totals().map_err(|error| CommandError::rejected(error.to_string()))?;
     let seed = RestoreMeta { term: manifest.term, index: manifest.index, totals, address };
-    let store = files(Directory::new(&draft).map_err(write_error)?, vault);
-    if let Some(vault) = vault {
-        vault.envelope.write(&draft).map_err(write_error)?;
+    let store = files(Directory::new(&draft).map_err(write_error)?, key_store);
+    if let Some(key_store) = key_store {
+        key_store.envelope.write(&draft).map_err(write_error)?;
     }
     let chunks = ChunkReader::open(backup, key).map_err(write_error)?;
-    create(store, seed, chunks).map_err(|fault| CommandError::cannot_run(fault.message()))?;
+    create(store, seed, chunks)
+        .map_err(|store_error| CommandError::cannot_run(store_error.message()))?;
     Marker::Forming.set(&draft).map_err(write_error)?;
     Ok(draft)
 }

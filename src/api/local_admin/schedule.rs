@@ -57,9 +57,6 @@ pub struct Schedule {
 impl Schedule {
     /// Starts the thread. It is never joined: a hung backup disk must not delay shutdown, and the
     /// next run removes what an interrupted one left.
-    ///
-    /// # Errors
-    /// The thread cannot be created.
     pub fn start(self) -> io::Result<()> {
         Builder::new().name("backup".to_owned()).spawn(move || self.run()).map(drop)
     }
@@ -140,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hung_job_is_reported_while_it_still_runs() {
+    fn hung_job_is_reported_while_running() {
         let (release, released) = sync_channel(1);
         let hung = move || released.recv().unwrap();
         let result = supervise(Duration::from_millis(1), hung, || release.send(7).unwrap());

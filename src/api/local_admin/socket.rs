@@ -65,9 +65,6 @@ pub(super) fn address(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
 /// Creates the socket. The caller holds the directory's lock, so an existing socket belongs to a
 /// dead node. Connecting is refused until the socket listens, and it listens only after its mode is
 /// set.
-///
-/// # Errors
-/// The directory is not writable.
 pub fn open(data: &Path) -> io::Result<UnixListener> {
     close(data);
     let (path, _folder) = address(data)?;
@@ -79,13 +76,11 @@ pub fn open(data: &Path) -> io::Result<UnixListener> {
     Ok(UnixListener::from(fd))
 }
 
-/// Removes the socket file.
 pub fn close(data: &Path) {
     // If that fails, connecting is refused, and the next start replaces the file.
     let _ = fs::remove_file(data.join(FILE));
 }
 
-/// Serves clients until `until` completes.
 pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Future) {
     let Ok(listener) = Pollable::new(listener) else { return };
     let admin_clients = Rc::new(Cell::new(0));
@@ -165,7 +160,6 @@ async fn handle_audited(
     result
 }
 
-/// The server's end of one connection.
 struct AdminConnection(Pollable<UnixStream>);
 
 impl AdminConnection {

@@ -27,7 +27,7 @@ const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
 
 /// The status of a running node. `fine` is false if something needs attention.
-pub async fn field(handler: &AdminHandler) -> Value {
+pub async fn collect(handler: &AdminHandler) -> Value {
     let context = &handler.context;
     let mut cores = Vec::new();
     for core in handler.cores() {
@@ -37,10 +37,10 @@ pub async fn field(handler: &AdminHandler) -> Value {
         };
         cores.push(counts);
     }
-    let known = || cores.iter().flatten();
-    let sum = |of: fn(&ShardMetrics) -> usize| known().map(of).sum::<usize>();
+    let responsive = || cores.iter().flatten();
+    let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();
     let process = Process::read();
-    let group = context.durable.group().map(|group| group.status());
+    let group = context.replica.group().map(|group| group.status());
     let state = match context.readiness.get() {
         health::State::Starting => "starting",
         health::State::Up => "up",
@@ -50,20 +50,20 @@ pub async fn field(handler: &AdminHandler) -> Value {
     let store = group.as_ref().map(store_json);
     let limits = limits(handler, &cores, &process, group.as_ref());
     let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
-    let database = context.durable.database();
+    let database = context.replica.database();
     let writes = writes && database.as_ref().is_none_or(|database| database.accepts_writes());
-    let is_sound = database.as_ref().is_none_or(|database| database.problem_count() == 0);
+    let is_database_ok = database.as_ref().is_none_or(|database| database.problem_count() == 0);
     let is_up = state == "up" && cores.iter().all(Option::is_some);
     let settings = &context.settings;
     context.locks.report_blocked(&context.members);
     let alerts = context.members.alerts();
-    let identities = context.durable.tables.identities();
+    let identities = context.replica.tables.identities();
     let known_passwords = settings.known_passwords.users(&identities.load());
     json!({
-        "fine": is_up && writes && is_sound && alerts.is_empty(),
+        "fine": is_up && writes && is_database_ok && alerts.is_empty(),
         "alerts": *alerts,
         "version": env!("CARGO_PKG_VERSION"),
-        "cluster_version": context.durable.cluster_version(),
+        "cluster_version": context.replica.cluster_version(),
         "cluster_version_supported": version::SUPPORTED,
         "state": state,
         "pid": std::process::id(),
@@ -84,7 +84,7 @@ pub async fn field(handler: &AdminHandler) -> Value {
         "beating": sum(|counts| counts.owner.heartbeats),
         "subscriptions": sum(|counts| counts.subscriptions),
         "pollers": sum(|counts| counts.owner.pollers),
-        "configs": context.durable.tables.configs(),
+        "configs": context.replica.tables.configs(),
         "listeners": sum(|counts| counts.listeners),
         "long_polls": sum(|counts| counts.polls),
         "pushes_waiting": sum(|counts| counts.pushes_waiting + counts.notifications_waiting),
@@ -133,7 +133,6 @@ fn core_json(core: usize, counts: Option<&ShardMetrics>) -> Value {
     })
 }
 
-/// The status of the Raft group and its disk.
 pub fn store_json(status: &raft::Status) -> Value {
     let (state, reason) = match &status.state {
         raft::State::Starting => ("starting", None),
@@ -216,7 +215,6 @@ fn limit(name: &str, used: u64, max: u64) -> Value {
     json!({ "name": name, "used": used, "max": max, "near": is_near && used > 0 })
 }
 
-/// The status as text.
 pub fn text(status: &Value) -> String {
     let field = |name: &str| display::plain(&status[name]);
     let store = &status["store"];
@@ -250,10 +248,10 @@ pub fn text(status: &Value) -> String {
     lines.push(vec!["cluster version".to_owned(), version_line(status)]);
     lines.push(vec!["store".to_owned(), store_line(store)]);
     if let Some(reason) = store["why"].as_str() {
-        lines.push(vec![String::new(), display::safe(reason)]);
+        lines.push(vec![String::new(), display::escape(reason)]);
     }
     if let Some(database) = status["database"].as_str() {
-        lines.push(vec!["database".to_owned(), display::safe(database)]);
+        lines.push(vec!["database".to_owned(), display::escape(database)]);
     }
     lines.extend(member_lines(status));
     for core in status["cores"].as_array().into_iter().flatten() {
@@ -298,7 +296,7 @@ fn alert_lines(status: &Value) -> String {
 fn engine_line(status: &Value) -> String {
     let engine = display::plain(&status["engine"]);
     match status["engine_why"].as_str() {
-        Some(reason) => format!("{engine}: {}", display::safe(reason)),
+        Some(reason) => format!("{engine}: {}", display::escape(reason)),
         None => engine,
     }
 }
@@ -364,7 +362,7 @@ fn member_lines(status: &Value) -> Vec<Vec<String>> {
     let invitation_line = |invitation: &Value| {
         let replaces = invitation["replaces"].as_str().map(|old| format!(", replaces {old}"));
         let state = format!("not a voter yet{}", replaces.unwrap_or_default());
-        vec![format!("invited {}", display::plain(&invitation["address"])), display::safe(&state)]
+        vec![format!("invited {}", display::plain(&invitation["address"])), display::escape(&state)]
     };
     let members = members.map(|member| vec![name(member), member_line(member)]);
     members.chain(invitations.map(invitation_line)).collect()

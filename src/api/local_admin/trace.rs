@@ -97,7 +97,7 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult 
 /// The config, from the tables that every core reads.
 fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     handler.group()?;
-    let entry = handler.context.durable.tables.get(name);
+    let entry = handler.context.replica.tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     Ok(json!({
         "kind": "config",
@@ -113,7 +113,7 @@ fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
 
 fn part(traced: &TopicTrace, core: u16) -> Value {
     let subscribers = traced.subscribers.iter().map(|one| subscriber(one, core));
-    let gone = traced.disconnected.iter().map(|(id_ms, push)| {
+    let disconnected = traced.disconnected.iter().map(|(id_ms, push)| {
         let mut push = push_json(push);
         push["id_ms"] = (*id_ms).into();
         push["core"] = core.into();
@@ -121,17 +121,17 @@ fn part(traced: &TopicTrace, core: u16) -> Value {
     });
     json!({
         "subscribers": subscribers.collect::<Vec<_>>(),
-        "gone": gone.collect::<Vec<_>>(),
+        "gone": disconnected.collect::<Vec<_>>(),
     })
 }
 
 fn subscriber(traced: &SubscriberTrace, core: u16) -> Value {
     let (state, at_ms) = match traced.stage {
-        PushStage::Asked => ("subscribing", None),
-        PushStage::Answered => ("answered", None),
+        PushStage::Requested => ("subscribing", None),
+        PushStage::Responded => ("answered", None),
         PushStage::Settled => ("settled", None),
         PushStage::Waiting { until_ms } => ("waiting", Some(until_ms)),
-        PushStage::Repeats { at_ms } => ("repeats", Some(at_ms)),
+        PushStage::Scheduled { at_ms } => ("repeats", Some(at_ms)),
         PushStage::Withheld => ("withheld", None),
     };
     json!({
@@ -150,23 +150,22 @@ fn subscriber(traced: &SubscriberTrace, core: u16) -> Value {
 }
 
 fn push_json(push: &PushTrace) -> Value {
-    let (outcome, what) = match push.outcome {
-        PushOutcome::Answer => ("answer", "answered"),
+    let (outcome, action) = match push.outcome {
+        PushOutcome::Response => ("answer", "answered"),
         PushOutcome::None => ("none", "pushed"),
         PushOutcome::Acknowledged => ("acknowledged", "pushed"),
-        PushOutcome::Refused => ("refused", "pushed"),
-        PushOutcome::Unanswered => ("unanswered", "pushed"),
+        PushOutcome::Rejected => ("refused", "pushed"),
+        PushOutcome::TimedOut => ("unanswered", "pushed"),
     };
     json!({
         "at_ms": push.unix_ms,
-        "what": what,
+        "what": action,
         "revision": if push.revision == 0 { None } else { Some(push.revision) },
         "outcome": outcome,
         "after_ms": push.after_ms,
     })
 }
 
-/// The trace as text.
 pub fn text(parts: &[Value], head: &Value) -> String {
     let mut text = String::new();
     let field = |name: &str| display::plain(&head[name]);
@@ -178,7 +177,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
         field("group"),
         field("namespace")
     );
-    let now = if head["exists"] != true {
+    let current = if head["exists"] != true {
         "not found".to_owned()
     } else if head["kind"] == "service" {
         let (instances, healthy) =
@@ -189,7 +188,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
         format!("md5 {}, modified {modified}", field("md5"))
     };
     let clients = if head["kind"] == "service" { "subscriber" } else { "listener" };
-    let _ = writeln!(text, "{now}; {}", display::count(field("subscribers"), clients));
+    let _ = writeln!(text, "{current}; {}", display::count(field("subscribers"), clients));
     if head["long_polls"].as_u64() > Some(0) {
         let _ =
             writeln!(text, "also waiting: {}", display::count(&head["long_polls"], "long poll"));
@@ -197,10 +196,10 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     for one in all(parts, "subscribers") {
         write_subscriber(&mut text, one, head);
     }
-    let gone: Vec<&Value> = all(parts, "gone").collect();
-    if !gone.is_empty() {
+    let disconnected: Vec<&Value> = all(parts, "gone").collect();
+    if !disconnected.is_empty() {
         text.push_str("disconnected clients (by id prefix):\n");
-        for push in gone {
+        for push in disconnected {
             let _ = write!(text, "  {}_… ", push["id_ms"]);
             write_push(&mut text, push);
         }
@@ -266,8 +265,8 @@ fn write_subscriber(text: &mut String, client: &Value, head: &Value) {
 
 fn write_push(text: &mut String, push: &Value) {
     let at = push["at_ms"].as_u64().map(display::time).unwrap_or_default();
-    let what = if push["outcome"] == "answer" { "responded" } else { "pushed" };
-    let _ = write!(text, "{at}  {what}");
+    let action = if push["outcome"] == "answer" { "responded" } else { "pushed" };
+    let _ = write!(text, "{at}  {action}");
     if !push["revision"].is_null() {
         let _ = write!(text, " revision {}", push["revision"]);
     }
@@ -281,7 +280,6 @@ fn write_push(text: &mut String, push: &Value) {
     };
 }
 
-/// The trace as JSON.
 pub fn json(parts: &[Value], head: &Value) -> Value {
     let mut output = head.clone();
     output["told"] = all(parts, "subscribers").cloned().collect();

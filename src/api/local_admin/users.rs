@@ -8,7 +8,7 @@ use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::{CommandReply, Refused};
+use nacre_shards::durable::answer::{CommandRejection, CommandReply};
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::{Value, json};
@@ -18,9 +18,6 @@ use std::fmt::Display;
 const HASH_LENGTH: usize = 60;
 
 /// All users with their roles, ordered by name.
-///
-/// # Errors
-/// The client has disconnected.
 pub async fn list(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResult {
     let all = tables.identities().load_full();
     let mut rows = Vec::new();
@@ -75,13 +72,13 @@ pub async fn change<E: Display>(
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
             Ok(json!({ "user": done.0, "done": done.1 }))
         }
-        Ok(CommandReply::Rejected(refused)) if refused.code == Code::Conflict => {
+        Ok(CommandReply::Rejected(rejection)) if rejection.code == Code::Conflict => {
             Err(CommandError::rejected(
                 "an administrator already exists; find it with `nacre user list` and reset its \
              password with `nacre user password NAME`",
             ))
         }
-        Ok(CommandReply::Rejected(refused)) => Err(explain(tables, change, &refused)),
+        Ok(CommandReply::Rejected(rejection)) => Err(explain(tables, change, &rejection)),
         Err(error) => Err(CommandError::rejected(error.to_string())),
     }
 }
@@ -95,14 +92,14 @@ fn not_found(name: &str) -> CommandError {
 }
 
 /// Replaces the error texts that the HTTP API shares with Nacos.
-fn explain(tables: &Tables, change: &UserChange, refused: &Refused) -> CommandError {
+fn explain(tables: &Tables, change: &UserChange, rejection: &CommandRejection) -> CommandError {
     match change {
-        _ if refused.code != Code::InvalidParam => CommandError::rejected(&*refused.text),
+        _ if rejection.code != Code::InvalidParam => CommandError::rejected(&*rejection.text),
         UserChange::Add { name, .. } if exists(tables, name) => {
             CommandError::rejected(format!("user {name} already exists"))
         }
         UserChange::Password { name, .. } if !exists(tables, name) => not_found(name),
-        _ => CommandError::rejected(&*refused.text),
+        _ => CommandError::rejected(&*rejection.text),
     }
 }
 
@@ -118,7 +115,6 @@ fn check(change: &IdentityChange<'_>) -> Result<(), CommandError> {
     if is_hash { Ok(()) } else { Err(CommandError::rejected("invalid password hash")) }
 }
 
-/// The list as text.
 pub fn text(parts: &[Value]) -> String {
     let users = parts.iter().filter_map(Value::as_array).flatten();
     let rows: Vec<Value> = users

@@ -6,7 +6,7 @@ use super::{backup, restore};
 use nacre_node::kms::Kms;
 use nacre_node::kms::open_files;
 use nacre_storage::raft::Directory;
-use nacre_storage::raft::check::{CheckReport, Thoroughness, look};
+use nacre_storage::raft::check::{CheckReport, Thoroughness, file_report};
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
@@ -18,7 +18,7 @@ pub const EXIT_CORRUPT: u8 = 1;
 /// Exit code: the files could not be read.
 pub const EXIT_UNREADABLE: u8 = 2;
 
-/// What to do about any damage.
+/// The advice that is printed when damage is found.
 const REMEDY: &str = "\
 What to do: no file was modified. In a cluster, move this node's data directory aside and start the
 node, so that it copies the data from the leader. For a standalone node, restore a backup. Keep the
@@ -29,16 +29,13 @@ damaged files, and check the host's disk and memory.
 /// operator and an exit code.
 pub fn verify(dir: &Path) -> (String, u8) {
     let opened = open_files(Directory::existing(dir));
-    match opened.and_then(|files| look(&*files, Thoroughness::Thorough)) {
+    match opened.and_then(|files| file_report(&*files, Thoroughness::Thorough)) {
         Ok(checked) => report(&checked),
         Err(error) => unreadable(dir, &error),
     }
 }
 
 /// Checks every checksum of a backup. Returns a text for the operator and an exit code.
-///
-/// # Errors
-/// The backup is damaged or cannot be read.
 pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8), CommandError> {
     let (manifest, _) = restore::verify(directory, kms)?;
     let text = format!(

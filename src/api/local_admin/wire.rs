@@ -19,7 +19,7 @@ pub const LINE_BYTES_MAX: usize = 4 << 20;
 pub const CHUNK_BYTES_MAX: usize = 16 << 20;
 
 /// The default number of rows of a list.
-pub const ROWS: usize = 50;
+pub const ROWS_DEFAULT: usize = 50;
 
 /// The maximum number of rows of a list. The response has a cursor for the rest.
 pub const ROWS_MAX: usize = 10_000;
@@ -30,16 +30,15 @@ pub const EXIT_REJECTED: u8 = 1;
 /// Exit code if the command could not run or got no response.
 pub const EXIT_CANNOT_RUN: u8 = 2;
 
-/// A request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Request {
     Status,
     /// The log, the checkpoint and the members.
     Store,
-    Services(Listing),
-    Clients(Listing),
-    Configs(Listing),
+    Services(ListRequest),
+    Clients(ListRequest),
+    Configs(ListRequest),
     Users,
     User(UserChange),
     Member(MemberChange),
@@ -61,7 +60,7 @@ pub enum MemberChange {
 
 /// Selects the rows of a list.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Listing {
+pub struct ListRequest {
     pub namespace: Option<String>,
     /// A part of the name; empty for all.
     pub name: String,
@@ -129,7 +128,6 @@ pub enum ResponseLine {
     Refused(CommandError),
 }
 
-/// Why an admin command failed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CommandError {
     /// [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
@@ -159,23 +157,15 @@ pub type CommandResult = Result<Value, CommandError>;
 
 /// Writes the parts of a response: to a socket, or for a stopped node directly to the [`Sink`].
 pub trait ResponseWriter {
-    /// A JSON part.
     fn part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
-    /// Raw bytes.
     fn bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;
 }
 
 /// Receives the parts of a response in the tool.
 pub trait Sink {
-    /// A JSON part.
-    ///
     /// # Errors
     /// The part cannot be stored; the rest of the response is abandoned.
     fn part(&mut self, part: Value) -> io::Result<()>;
-    /// Raw bytes.
-    ///
-    /// # Errors
-    /// As [`Sink::part`].
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()>;
 }
 
@@ -213,7 +203,7 @@ mod tests {
         let hash = Hash("$2a$10$x".to_owned());
         for request in [
             Request::Status,
-            Request::Services(Listing { limit: 7, ..Listing::default() }),
+            Request::Services(ListRequest { limit: 7, ..ListRequest::default() }),
             Request::User(UserChange::Add { name: "n".to_owned(), hash: hash.clone() }),
         ] {
             let line = serde_json::to_string(&request).unwrap();
@@ -222,7 +212,7 @@ mod tests {
         for line in ["", "{}", "\"dance\"", "{\"user\":{\"add\":{\"name\":\"n\"}}}", "[1]"] {
             assert!(serde_json::from_str::<Request>(line).is_err(), "{line}");
         }
-        let told = format!("{:?}", Request::User(UserChange::Admin { hash }));
-        assert!(!told.contains("$2a"), "{told}");
+        let debug_text = format!("{:?}", Request::User(UserChange::Admin { hash }));
+        assert!(!debug_text.contains("$2a"), "{debug_text}");
     }
 }

@@ -8,7 +8,7 @@ use nacre_auth::token::Claims;
 use nacre_node::reactor::task_calls::Metadata;
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::for_service;
-use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::message::call::Name;
 use nacre_shards::validate::call::key_of;
 use std::cell::OnceCell;
@@ -33,7 +33,7 @@ pub struct Caller<'a> {
 pub struct Grant(OnceCell<Granted>);
 
 /// The user, the action, and the kind, namespace, group and name of the resource.
-type Granted = (Rc<Claims>, Action, Kind, [Box<str>; 3]);
+type Granted = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
 
 impl Caller<'_> {
     /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.
@@ -68,7 +68,7 @@ impl Caller<'_> {
     /// Checks the user's permission for a service. If authorization is off, the name is first
     /// validated by the shard.
     pub async fn authorize_service(&self, action: Action, service: &Name) -> Outcome<()> {
-        if self.api.is_guarded() {
+        if self.api.is_auth_enabled() {
             self.authorize(action, &for_service(&key_of(service, true)?)).await?;
         }
         Ok(())
@@ -76,7 +76,7 @@ impl Caller<'_> {
 
     /// Checks a permission and returns the user's name, which is empty if authentication is off.
     pub async fn authorize(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
-        if !self.api.is_guarded() {
+        if !self.api.is_auth_enabled() {
             self.audit(action, resource, Ok(""));
             return Ok(String::new());
         }

@@ -21,9 +21,9 @@ pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     };
     let (path, ..) =
         audit::is_enabled().then(|| METHODS.iter().find(|method| method.1 == op))??;
-    let (what, peer) = (path[1..].to_owned(), peer.to_canonical().to_string());
+    let (route_name, peer) = (path[1..].to_owned(), peer.to_canonical().to_string());
     let source =
-        Source { api: "typed", route: what, from: peer.clone(), peer, ..Source::default() };
+        Source { api: "typed", route: route_name, from: peer.clone(), peer, ..Source::default() };
     Some(Request::new(source, is_durable))
 }
 

@@ -1,6 +1,6 @@
 //! Encoded bodies that the calls of a core share.
 //!
-//! A body is found for as long as any connection is sending it, whatever its size. The cache itself
+//! A body stays available while any connection is sending it, whatever its size. The cache itself
 //! keeps only a few megabytes alive, for the next call.
 
 use ahash::RandomState;
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cache_is_bounded_but_finds_every_body_that_is_in_use() {
+    fn cache_is_bounded_but_returns_bodies_in_use() {
         let cache = BodyCache::default();
         let get = |key: usize| cache.get(&key, |()| true).map(|body| body.as_ptr());
         let small = cache.insert(0, 0, (), vec![0; 10]);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_version_replaces_the_old_one() {
+    fn new_version_replaces_old_one() {
         let cache = BodyCache::default();
         for version in 1..=2 {
             cache.insert("key", 3, version, vec![version]);

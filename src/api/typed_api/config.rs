@@ -1,4 +1,4 @@
-//! Configurations.
+//! The typed API's config calls: publish, get, remove, batch and watch.
 
 use super::access::Caller;
 use super::contents::plain_content;
@@ -93,7 +93,7 @@ fn commit_result(reply: CallResult) -> Outcome<()> {
         CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
             Err(validate::read::to_call_error(rejection).into())
         }
-        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready).into()),
+        CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted).into()),
         _ => Err(RpcError::new(Status::Internal, "internal error: unexpected response type")),
     }
 }
@@ -115,7 +115,7 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
     tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
     let md5 = Md5::digest(publish.content.as_deref().unwrap_or_default()).to_hex();
-    let call = message::config::Call::Publish { request: Box::new(publish), by };
+    let call = message::config::Call::Publish { request: Box::new(publish), source: by };
     commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(PublishConfigResponse { md5 }.encode_to_vec())
 }
@@ -130,19 +130,19 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         tenant: Some(namespace.to_owned().into()),
         tag: None,
     };
-    let call = message::config::Call::Remove { request: Box::new(request), by };
+    let call = message::config::Call::Remove { request: Box::new(request), source: by };
     commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(Vec::new())
 }
 
 pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let api = caller.api;
-    let rejected = |refused: CallError| match refused.reason {
+    let rejected = |error: CallError| match error.reason {
         ErrorKind::TooLarge => {
             api.metrics.inc(Counter::LimitConfigBatch);
-            RpcError::invalid("writes", refused.text)
+            RpcError::invalid("writes", error.text)
         }
-        _ => refused.into(),
+        _ => error.into(),
     };
     // Counts the writes without allocating them.
     validate::batch::count(super::read_flat::<WriteCount>(message)?.writes.len())
@@ -172,11 +172,11 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
     let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| Md5::digest(it).to_hex());
     let md5s = batch.items.iter().map(|item| md5(item).unwrap_or_default()).collect();
-    let call = message::config::Call::Batch { batch: Box::new(batch), by };
+    let call = message::config::Call::Batch { batch: Box::new(batch), source: by };
     match api.shard_client.call(Call::Config(call)).await {
         CallResult::Done => {}
-        CallResult::Rejected(refused) => return Err(rejected(refused)),
-        answer => commit_result(answer)?,
+        CallResult::Rejected(error) => return Err(rejected(error)),
+        reply => commit_result(reply)?,
     }
     Ok(BatchWriteConfigsResponse { md5s }.encode_to_vec())
 }
@@ -197,17 +197,17 @@ fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
 }
 
 /// The approximate size of a response with this content.
-fn content_bytes(found: &ReadResult) -> usize {
-    found.variant().map_or(0, |variant| variant.escaped.len())
+fn content_bytes(lookup: &ReadResult) -> usize {
+    lookup.variant().map_or(0, |variant| variant.escaped.len())
 }
 
 /// Encodes a response whose `content`, with this field number, is shared with other readers.
 fn with_content(
     response: &impl Message,
     field: u32,
-    found: &ReadResult,
+    lookup: &ReadResult,
 ) -> Outcome<EncodedMessage> {
-    let (mut head, shared) = (response.encode_to_vec(), plain_content(found)?);
+    let (mut head, shared) = (response.encode_to_vec(), plain_content(lookup)?);
     if !shared.is_empty() {
         put_field_prefix(field, shared.len(), &mut head);
     }
@@ -218,34 +218,34 @@ pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcom
     let key = parse_key(read::<GetConfigRequest>(message)?.key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.linearize().await?;
-    let bytes = |found: &Outcome<ReadResult>| found.as_ref().ok().map(content_bytes);
-    let found = client.ready_with(|| caller.find(&key), bytes).await?;
+    let bytes = |lookup: &Outcome<ReadResult>| lookup.as_ref().ok().map(content_bytes);
+    let lookup = client.ready_with(|| caller.find(&key), bytes).await?;
     let absent = || RpcError::new(Status::NotFound, "there is no such configuration");
-    let variant = found.variant().ok_or_else(absent)?;
+    let variant = lookup.variant().ok_or_else(absent)?;
     let response = GetConfigResponse {
         content: String::new(),
         r#type: variant.details().config_type.to_owned(),
         md5: variant.md5.to_hex(),
         modified_unix_ms: variant.modified_ms,
     };
-    with_content(&response, GET_CONTENT_FIELD, &found)
+    with_content(&response, GET_CONTENT_FIELD, &lookup)
 }
 
 /// Empty for an absent config.
-fn md5_of(found: &ReadResult) -> String {
-    found.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
+fn md5_of(lookup: &ReadResult) -> String {
+    lookup.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
 }
 
 /// A `WatchConfigResponse`, and its MD5.
-fn update(found: ReadResult) -> Outcome<(EncodedMessage, String)> {
-    let config_type = found.variant().map(|variant| variant.details().config_type);
+fn update(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
+    let config_type = lookup.variant().map(|variant| variant.details().config_type);
     let response = WatchConfigResponse {
         absent: config_type.is_none(),
         content: String::new(),
         r#type: config_type.unwrap_or_default().to_owned(),
-        md5: md5_of(&found),
+        md5: md5_of(&lookup),
     };
-    Ok((with_content(&response, WATCH_CONTENT_FIELD, &found)?, response.md5))
+    Ok((with_content(&response, WATCH_CONTENT_FIELD, &lookup)?, response.md5))
 }
 
 /// Whether the config differs from the client's copy, or changes within `hold_ms`. Like any long
@@ -256,13 +256,14 @@ async fn poll(
     md5: &str,
     hold_ms: Option<u32>,
 ) -> Outcome<bool> {
-    let wants = vec![PollItem { key: key.clone(), md5: md5.into(), with_tenant: true }];
-    let poll = Poll { items: wants, client_ip: caller.peer.to_string().into(), tag: None, hold_ms };
+    let watched = vec![PollItem { key: key.clone(), md5: md5.into(), with_tenant: true }];
+    let poll =
+        Poll { items: watched, client_ip: caller.peer.to_string().into(), tag: None, hold_ms };
     let call = Call::Config(message::config::Call::Poll(Box::new(poll)));
-    let leave = Call::Config(message::config::Call::CancelPoll);
-    match caller.api.shard_client.call_cancellable(call, leave).await {
+    let cancel = Call::Config(message::config::Call::CancelPoll);
+    match caller.api.shard_client.call_cancellable(call, cancel).await {
         CallResult::Changed(changed) => Ok(!changed.is_empty()),
-        CallResult::Rejected(refused) => Err(refused.into()),
+        CallResult::Rejected(error) => Err(error.into()),
         _ => Err(RpcError::new(Status::Internal, "internal error: unexpected response type")),
     }
 }
@@ -272,7 +273,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     let key = parse_key(key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.linearize().await?;
-    let is_cached = || caller.find(&key).map(|found| md5_of(&found) == cached_md5);
+    let is_cached = || caller.find(&key).map(|lookup| md5_of(&lookup) == cached_md5);
     if !cached_md5.is_empty()
         && !is_cached()?
         && !poll(caller, &key, &cached_md5, None).await?
@@ -286,9 +287,9 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     let mut may_send = is_due;
     loop {
         let changed = || {
-            let found = caller.find(&key)?;
-            let bytes = content_bytes(&found);
-            Ok((is_due || md5_of(&found) != client_md5).then_some((found, bytes)))
+            let lookup = caller.find(&key)?;
+            let bytes = content_bytes(&lookup);
+            Ok((is_due || md5_of(&lookup) != client_md5).then_some((lookup, bytes)))
         };
         let sent = if may_send { send_latest(client, changed, update).await? } else { None };
         may_send = match sent {

@@ -26,8 +26,8 @@ thread_local! {
 ///
 /// # Errors
 /// There is not enough memory to decode it.
-pub fn plain_content(found: &ReadResult) -> Result<Bytes, CallError> {
-    let (entry, gray, variant) = match (found, found.variant()) {
+pub fn plain_content(lookup: &ReadResult) -> Result<Bytes, CallError> {
+    let (entry, gray, variant) = match (lookup, lookup.variant()) {
         (ReadResult::Formal(entry), Some(variant)) => (entry, None, variant),
         (ReadResult::Gray(entry, index), Some(variant)) => (entry, Some(*index), variant),
         _ => return Ok(Bytes::new()),

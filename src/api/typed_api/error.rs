@@ -6,7 +6,6 @@ use nacre_shards::auth::Denial;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::grpc::Status;
 
-/// The status of a failed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RpcError {
     pub status: Status,
@@ -50,7 +49,7 @@ impl RpcError {
 /// The field that a Nacos error message refers to: `Param 'ip' is illegal, …`.
 fn field_of(text: &str) -> &'static str {
     let name = text.split('\'').nth(1).unwrap_or_default();
-    FIELDS.iter().find(|(known, _)| *known == name).map_or("", |(_, field)| field)
+    FIELDS.iter().find(|(param, _)| *param == name).map_or("", |(_, field)| field)
 }
 
 impl From<CallError> for RpcError {

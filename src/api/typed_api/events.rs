@@ -37,18 +37,18 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     let Caller { api, metadata, peer, .. } = caller;
     let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
     let shard_client = api.shard_client.clone();
-    let started = EventReader::begin(shard_client, api.cores, filter, &request.resume).await;
-    let mut events = started.map_err(|refused| match refused.reason {
-        ErrorKind::Invalid => RpcError::invalid("resume", refused.text),
-        _ => refused.into(),
+    let started = EventReader::open(shard_client, api.cores, filter, &request.resume).await;
+    let mut events = started.map_err(|error| match error.reason {
+        ErrorKind::Invalid => RpcError::invalid("resume", error.text),
+        _ => error.into(),
     })?;
     let mode = api.tables.modules().local();
     let mut batch = EventBatch { events: Vec::new(), is_lost: false };
     loop {
-        let visible = batch.events.iter().filter(|event| may_see(&reader, mode, event));
+        let visible = batch.events.iter().filter(|event| is_visible(&reader, mode, event));
         let response = WatchEventsResponse {
             events: visible.map(|event| to_message(event)).collect(),
-            resume: events.resume(),
+            resume: events.resume_token(),
             lost: batch.is_lost,
         };
         // A batch with only events that the client may not read is not sent.
@@ -86,7 +86,7 @@ fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
     })
 }
 
-fn may_see(reader: &StreamAccess, mode: FunctionMode, event: &event::Event) -> bool {
+fn is_visible(reader: &StreamAccess, mode: FunctionMode, event: &event::Event) -> bool {
     match &event.subject {
         event::Subject::Instance { service, .. } => {
             mode.serves(Module::Naming) && reader.may_read(&for_service(service))
@@ -149,7 +149,7 @@ mod tests {
 
     /// The numbers of `events.proto`.
     #[test]
-    fn kinds_have_the_numbers_of_the_schema() {
+    fn event_kind_numbers_match_the_schema() {
         for (number, kind) in (1..).zip(Kind::ALL) {
             assert_eq!(kind as i32 + 1, number);
             let request = WatchEventsRequest { kinds: vec![number], ..Default::default() };

@@ -22,7 +22,6 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// The feeds of one core.
 pub struct Feeds {
     shard_client: ShardClient,
     watched: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
@@ -198,12 +197,12 @@ mod tests {
         let run = executor::run(async {
             let feeds = Feeds::new(shard_client.clone());
             let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
-            let follow = |number| feeds.watch(key(number));
-            let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(follow).collect();
+            let subscribe = |number| feeds.watch(key(number));
+            let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(subscribe).collect();
             let all = all.expect("there is room");
-            let refused = follow(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");
-            assert_eq!(refused.status, Status::ResourceExhausted);
-            let again = follow(0).expect("it is followed already");
+            let error = subscribe(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");
+            assert_eq!(error.status, Status::ResourceExhausted);
+            let again = subscribe(0).expect("it is followed already");
             assert!(Rc::ptr_eq(&all[0], &again));
             drop(all);
             assert_eq!(feeds.watched.borrow().len(), 1);
@@ -216,7 +215,7 @@ mod tests {
             shard_client.complete(ticket, CallResult::Rejected(CallError::busy("later")));
             executor::yield_now().await;
             assert!(again.newer(0).await.is_err());
-            let next = follow(0).expect("another try");
+            let next = subscribe(0).expect("another try");
             assert!(!Rc::ptr_eq(&again, &next));
             feeds.end_all(&CallError::busy("incomplete"));
             assert!(next.newer(0).await.is_err());

@@ -92,7 +92,7 @@ mod tests {
     fn caches_the_latest_message_of_each_filter() {
         let lists = ListCache::default();
         let east = Filter { clusters: Some("east".into()), healthy_only: false };
-        let shown = |view: &View, filter: &Filter| {
+        let summary = |view: &View, filter: &Filter| {
             let message = lists.message(view, filter).expect("a list");
             let read = QueryInstancesResponse::decode(&message[..]).expect("a message");
             let ips: Vec<String> = read.instances.into_iter().map(|one| one.ip).collect();
@@ -101,11 +101,11 @@ mod tests {
         for (revision, ip) in [(7, "10.0.0.1"), (8, "10.0.0.2")] {
             let view = view("s", revision, ip);
             for _ in 0..2 {
-                assert_eq!(shown(&view, &Filter::all()), (revision, ip.to_owned()));
-                assert_eq!(shown(&view, &east), (revision, String::new()));
+                assert_eq!(summary(&view, &Filter::all()), (revision, ip.to_owned()));
+                assert_eq!(summary(&view, &east), (revision, String::new()));
             }
         }
-        assert_eq!(shown(&view("t", 8, "10.0.0.3"), &Filter::all()).1, "10.0.0.3");
+        assert_eq!(summary(&view("t", 8, "10.0.0.3"), &Filter::all()).1, "10.0.0.3");
         let message = || lists.message(&view("s", 8, "10.0.0.2"), &east).expect("a list");
         let (first, second) = (message(), message());
         assert_eq!(first.as_ptr(), second.as_ptr());

@@ -12,7 +12,7 @@ use nacre_proto::typed::lock::{
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_lock;
 use nacre_shards::durable::answer::CommitError;
-use nacre_shards::durable::locks::change::Outcome as LockOutcome;
+use nacre_shards::durable::locks::change::LockOutcome;
 use nacre_shards::durable::locks::claim::{LockKey, LockType};
 use nacre_shards::limits::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX};
 use nacre_shards::message::call::Call;
@@ -23,7 +23,7 @@ use nacre_transport::grpc::Status;
 pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let AcquireLockRequest { key, owner, lease_ms, wait_ms } = read_flat(message)?;
     let action = LockAction::Acquire { lease_ms: lease(lease_ms)?, wait_ms, is_retry: false };
-    let grant = (wait_ms > 0 && caller.api.is_guarded()).then(Grant::default);
+    let grant = (wait_ms > 0 && caller.api.is_auth_enabled()).then(Grant::default);
     let caller = Caller { grant: grant.as_ref(), ..*caller };
     let response = match caller.request_lock(key, owner, action).await? {
         LockOutcome::Held { token, lease_ms, .. } => {
@@ -58,8 +58,8 @@ pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let key = caller.lock_key(Action::Read, read_flat::<GetLockRequest>(message)?.key).await?;
     let call = LockCall::Describe { keys: vec![key], waiters_max: usize::MAX };
-    let answer = caller.api.shard_client.call(Call::Lock(Box::new(call))).await;
-    let LockReply::Locks(mut locks) = reply(answer)? else { return Err(unexpected()) };
+    let result = caller.api.shard_client.call(Call::Lock(Box::new(call))).await;
+    let LockReply::Locks(mut locks) = reply(result)? else { return Err(unexpected()) };
     let (lock, _) = locks.pop().ok_or_else(unexpected)?;
     let holder = lock.holder.map(|holder| wire::Holder {
         owner: holder.owner.into(),
@@ -97,7 +97,7 @@ impl Caller<'_> {
         let key = self.lock_key(Action::Write, key).await?;
         let request = LockRequest { key, owner: owner.into(), action, connection: None };
         let call = Call::Lock(Box::new(LockCall::Request(request)));
-        let answer = match action {
+        let result = match action {
             LockAction::Acquire { wait_ms: 1.., .. } => {
                 let cancel = Call::Lock(Box::new(LockCall::Cancelled { release: true }));
                 let waited =
@@ -108,7 +108,7 @@ impl Caller<'_> {
             }
             _ => self.api.shard_client.call(call).await,
         };
-        match reply(answer)? {
+        match reply(result)? {
             LockReply::Outcome(outcome) => Ok(outcome),
             _ => Err(unexpected()),
         }
@@ -123,8 +123,8 @@ fn lease(lease_ms: u32) -> Outcome<u32> {
     }
 }
 
-fn reply(answer: CallResult) -> Outcome<LockReply> {
-    match answer {
+fn reply(result: CallResult) -> Outcome<LockReply> {
+    match result {
         CallResult::Lock(reply) => match *reply {
             LockReply::Failed(error) => Err(error.into()),
             reply => Ok(reply),

@@ -40,7 +40,6 @@ const LEASE_RANGE_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 const PAGE_SIZE: u32 = 100;
 const PAGE_SIZE_MAX: u32 = 1_000;
 
-/// A request about one instance.
 #[derive(Clone)]
 struct InstanceRequest {
     name: Name,
@@ -129,7 +128,7 @@ fn commit_result(reply: CallResult) -> Outcome<()> {
         CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
             Err(CallError::new(ErrorKind::Invalid, rejection.code, rejection.text).into())
         }
-        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready).into()),
+        CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted).into()),
         other => Err(unexpected_reply(&other)),
     }
 }
@@ -162,7 +161,6 @@ impl ReplyEncoder {
     }
 }
 
-/// The shard call for a registration request.
 pub fn registration_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
     let (call, lease_ms) = InstanceRequest::parse(message)?.registration()?;
     Ok((call, ReplyEncoder::Registered { lease_ms }))
@@ -170,8 +168,8 @@ pub fn registration_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
 
 pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<EncodedMessage> {
     let (call, lease_ms) = InstanceRequest::read(caller, message).await?.registration()?;
-    let answer = caller.api.call_shard(call).await?;
-    ReplyEncoder::Registered { lease_ms }.message(caller.api, answer)
+    let reply = caller.api.call_shard(call).await?;
+    ReplyEncoder::Registered { lease_ms }.message(caller.api, reply)
 }
 
 pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
@@ -243,7 +241,6 @@ fn filter(request: &SubscribeRequest) -> Filter {
     Filter { clusters, healthy_only: request.healthy_only }
 }
 
-/// The shard call for a query.
 pub fn list_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
     let request: QueryInstancesRequest = read(message)?;
     let name = parse_name(request.service)?;
@@ -356,7 +353,7 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let resource = nacre_shards::auth::Resource::Item {
         namespace: key.namespace(),
         group: key.group(),
-        kind: nacre_shards::auth::Kind::Naming,
+        kind: nacre_shards::auth::ResourceKind::Naming,
         name: "",
     };
     caller.authorize(Action::Read, &resource).await?;

@@ -20,7 +20,7 @@ pub struct StreamAccess {
     /// The epoch of the permissions at the last check.
     epoch: u64,
     /// What the policy service allowed when the stream began.
-    reach: NamespaceAccess,
+    namespace_access: NamespaceAccess,
     /// The only namespaces that an anonymous reader may read.
     namespaces: Option<Rc<[String]>>,
 }
@@ -55,8 +55,16 @@ impl StreamAccess {
         namespaces: Option<Rc<[String]>>,
     ) -> Result<Self, RpcError> {
         let authenticator = authenticator.clone();
-        let (user, reach) = (None, NamespaceAccess::default());
-        let mut reader = Self { authenticator, metadata, peer, user, epoch: 0, reach, namespaces };
+        let (user, access) = (None, NamespaceAccess::default());
+        let mut reader = Self {
+            authenticator,
+            metadata,
+            peer,
+            user,
+            epoch: 0,
+            namespace_access: access,
+            namespaces,
+        };
         let mut claims = None;
         if reader.namespaces.is_none() && reader.authenticator.is_enabled_for(Scope::Clients) {
             reader.epoch = reader.authenticator.identities().load().epoch();
@@ -65,8 +73,9 @@ impl StreamAccess {
         }
         if reader.authenticator.ext_authz().is_some() {
             let from = (peer, Protocol::Grpc);
-            let pending = reader.authenticator.reach(claims.as_deref(), from, &[Action::Read]);
-            reader.reach = Box::pin(pending).await?;
+            let pending =
+                reader.authenticator.namespace_access(claims.as_deref(), from, &[Action::Read]);
+            reader.namespace_access = Box::pin(pending).await?;
         }
         Ok(reader)
     }
@@ -86,9 +95,6 @@ impl StreamAccess {
     }
 
     /// Fails when the user is revoked; never completes otherwise.
-    ///
-    /// # Errors
-    /// Always.
     pub async fn until_revoked<T>(&self) -> Result<T, RpcError> {
         Err(self.authenticator.revoked(self.user.as_ref()).await.into())
     }
@@ -117,15 +123,15 @@ impl StreamAccess {
     }
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {
-        let may = |user: &Subject| {
+        let is_granted = |user: &Subject| {
             self.authenticator.check_permission(user, Action::Read, resource).is_ok()
         };
         let is_listed = |listed: &[String]| match resource {
             Resource::Item { namespace, .. } => listed.iter().any(|name| name == namespace),
             Resource::Named(_) => false,
         };
-        self.reach.allows(Action::Read, resource)
-            && self.user.as_ref().is_none_or(may)
+        self.namespace_access.allows(Action::Read, resource)
+            && self.user.as_ref().is_none_or(is_granted)
             && self.namespaces.as_deref().is_none_or(is_listed)
     }
 }

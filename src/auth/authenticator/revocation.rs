@@ -48,9 +48,6 @@ impl Authenticator {
     }
 
     /// Checks that an authenticated user has not been deleted or given a new password since.
-    ///
-    /// # Errors
-    /// [`Denial::Revoked`].
     pub fn check_current(&self, user: &Subject) -> Result<(), Denial> {
         if self.identities().load().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
     }

@@ -29,8 +29,11 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
     let tables: Arc<Tables> = Arc::default();
     let mut state = state::ReplicatedState::new(tables.clone());
     let hash = Secret("$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu");
-    let dev =
-        |rights| IdentityChange::AddPermission { role: "dev", resource: "dev:*:*", action: rights };
+    let dev = |permission| IdentityChange::AddPermission {
+        role: "dev",
+        resource: "dev:*:*",
+        action: permission,
+    };
     for change in [
         IdentityChange::OfferKey { key: &[7; 64] },
         IdentityChange::FirstAdministrator { hash },
@@ -43,10 +46,10 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
     state.publish();
     tables.set_ready();
     let policy = Policy { clients: true, admin: true, token_ttl_s: 60, oidc, ..Policy::default() };
-    let (counter, inbox) = worker::pair();
+    let (job_sender, inbox) = worker::pair();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let authenticator =
-        Authenticator::new(Arc::new(policy), tables, counter, core_waker, Epoch::now());
+        Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now());
     Fixture { authenticator, state, _inbox: inbox }
 }
 
@@ -83,9 +86,9 @@ impl Fixture {
 fn login_during_startup_returns_503() {
     let policy = Arc::new(Policy { clients: true, ..Policy::default() });
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-    let (counter, _inbox) = worker::pair();
+    let (job_sender, _inbox) = worker::pair();
     let authenticator =
-        Authenticator::new(policy, Arc::default(), counter, core_waker, Epoch::now());
+        Authenticator::new(policy, Arc::default(), job_sender, core_waker, Epoch::now());
     for (name, value) in [("accessToken", "a.b.c"), ("username", "bob")] {
         let mut credentials = Credentials::default();
         credentials.add(name, value);
@@ -206,16 +209,16 @@ fn expired_and_forged_tokens_are_rejected() {
 
 #[test]
 fn oidc_users_get_roles_from_their_token() {
-    let own = |local_users| {
-        let rules = oidc::OidcSettings { local_users, ..oidc::tests::rules() };
+    let new_fixture = |local_users| {
+        let rules = oidc::OidcSettings { local_users, ..oidc::tests::settings() };
         fixture_with_oidc(Some(Arc::new(Oidc::new(rules))))
     };
     let ann = Subject { name: "OIDC_ann".into(), roles: ["dev".into()].into(), credential: None };
     for local_users in [true, false] {
-        let env = own(local_users);
-        let of_bob = env.query(&env.token("bob"));
+        let env = new_fixture(local_users);
+        let bob_result = env.query(&env.token("bob"));
         let denied = Err(AuthorizeError::Denied(Denial::Unknown));
-        assert_eq!(of_bob, if local_users { Ok(()) } else { denied });
+        assert_eq!(bob_result, if local_users { Ok(()) } else { denied });
         let all = env.authenticator.identities().load();
         let signer = Signer::new(&all.signing_key().unwrap().0).unwrap();
         assert_eq!(env.query(&signer.issue(&ann, 1_060)), Ok(()), "the role's rights");
@@ -251,30 +254,36 @@ fn cached_token_sees_every_permission_change() {
     let mut env = fixture();
     env.change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
     let (bob, eve) = (env.token("bob"), env.token("eve"));
-    let may = |env: &Fixture, token: &str| {
+    let allowed = |env: &Fixture, token: &str| {
         let as_token = [("accessToken", token)];
         [Kind::ConfigQuery, Kind::ConfigPublish]
             .map(|kind| env.authorize(&as_token, kind, CONFIG).is_ok())
     };
-    let row =
-        |rights| IdentityChange::AddPermission { role: "dev", resource: "dev:*:*", action: rights };
-    let gone =
-        |rights| IdentityChange::RemovePermission { role: "dev", resource: "dev:*:*", rights };
+    let grant = |permission| IdentityChange::AddPermission {
+        role: "dev",
+        resource: "dev:*:*",
+        action: permission,
+    };
+    let revoke = |permission| IdentityChange::RemovePermission {
+        role: "dev",
+        resource: "dev:*:*",
+        action: permission,
+    };
     let other = IdentityChange::AddPermission {
         role: "other",
         resource: "dev:*:*",
         action: PermissionAction::Both,
     };
-    assert_eq!((may(&env, &bob), may(&env, &eve)), ([true, false], [false, false]));
+    assert_eq!((allowed(&env, &bob), allowed(&env, &eve)), ([true, false], [false, false]));
     for (change, bob_may, eve_may) in [
-        (row(PermissionAction::Write), [true, true], [false, false]),
-        (gone(PermissionAction::Read), [false, true], [false, false]),
+        (grant(PermissionAction::Write), [true, true], [false, false]),
+        (revoke(PermissionAction::Read), [false, true], [false, false]),
         (IdentityChange::AddRole { role: "dev", user: "eve" }, [false, true], [false, true]),
-        (gone(PermissionAction::Write), [false, false], [false, false]),
+        (revoke(PermissionAction::Write), [false, false], [false, false]),
         (IdentityChange::AddRole { role: "other", user: "eve" }, [false, false], [false, false]),
         (other, [false, false], [true, true]),
         (IdentityChange::RemoveRole { role: "other", user: "eve" }, [false, false], [false, false]),
-        (row(PermissionAction::Both), [true, true], [true, true]),
+        (grant(PermissionAction::Both), [true, true], [true, true]),
         (IdentityChange::DeleteUser { name: "bob" }, [false, false], [true, true]),
         (
             IdentityChange::CreateUser { name: "bob", hash: Secret("x") },
@@ -282,10 +291,14 @@ fn cached_token_sees_every_permission_change() {
             [true, true],
         ),
     ] {
-        let what = format!("{change:?}");
+        let label = format!("{change:?}");
         env.change(change);
-        assert_eq!((may(&env, &bob), may(&env, &eve)), (bob_may, eve_may), "after {what}");
-        assert_eq!((may(&env, &bob), may(&env, &eve)), (bob_may, eve_may), "once more, {what}");
+        assert_eq!((allowed(&env, &bob), allowed(&env, &eve)), (bob_may, eve_may), "after {label}");
+        assert_eq!(
+            (allowed(&env, &bob), allowed(&env, &eve)),
+            (bob_may, eve_may),
+            "once more, {label}"
+        );
     }
 }
 
@@ -304,13 +317,13 @@ fn batch_listen_drops_unauthorized_configs() {
 #[test]
 fn disabled_authentication_ignores_credentials() {
     let env = fixture();
-    let (counter, _inbox) = worker::pair();
+    let (job_sender, _inbox) = worker::pair();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let policy = Arc::new(Policy::default());
     let open = Authenticator::new(
         policy,
         env.authenticator.0.tables.clone(),
-        counter,
+        job_sender,
         core_waker,
         Epoch::now(),
     );
@@ -323,7 +336,7 @@ fn disabled_authentication_ignores_credentials() {
 #[test]
 fn policy_service_is_queried_only_for_its_namespaces() {
     let env = fixture();
-    let (counter, _inbox) = worker::pair();
+    let (job_sender, _inbox) = worker::pair();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let rules = ext_authz::ExtAuthzSettings {
         address: ext_authz::Address::Unix("/nowhere/policy.sock".into()),
@@ -334,17 +347,21 @@ fn policy_service_is_queried_only_for_its_namespaces() {
     };
     let policy = Arc::new(Policy { ext_authz: Some(Arc::new(rules)), ..Policy::default() });
     let tables = env.authenticator.0.tables.clone();
-    let asking = Authenticator::new(policy, tables, counter, core_waker, Epoch::now());
+    let authenticator = Authenticator::new(policy, tables, job_sender, core_waker, Epoch::now());
     let listen = || Request::parse(Kind::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
     let authorize = |request: &mut Request<'_>, decisions: Option<&[bool]>| {
-        asking.authorize(std::iter::empty(), request, NOW, decisions).map(drop)
+        authenticator.authorize(std::iter::empty(), request, NOW, decisions).map(drop)
     };
-    let Err(AuthorizeError::NeedsPolicyCheck(questions)) = authorize(&mut listen(), None) else {
+    let Err(AuthorizeError::NeedsPolicyCheck(checks)) = authorize(&mut listen(), None) else {
         panic!("it has to be asked")
     };
-    let asked: Vec<_> = questions.iter().map(Option::is_some).collect();
-    assert_eq!(asked.iter().filter(|asked| **asked).count(), 1, "the others are elsewhere");
-    let none: Vec<bool> = asked.iter().map(|asked| !asked).collect();
+    let is_checked: Vec<_> = checks.iter().map(Option::is_some).collect();
+    assert_eq!(
+        is_checked.iter().filter(|is_checked| **is_checked).count(),
+        1,
+        "the others are elsewhere"
+    );
+    let none: Vec<bool> = is_checked.iter().map(|is_checked| !is_checked).collect();
     let mut request = listen();
     assert_eq!(authorize(&mut request, Some(&none[..])), Ok(()));
     let Request::ConfigBatchListen(listen) = request else { panic!("it stays a listen") };
@@ -362,7 +379,7 @@ fn check_concurrently(
     let hash = bcrypt::hash("right", 4).unwrap();
     env.change(IdentityChange::CreateUser { name: "amy", hash: Secret(&hash) });
     let Fixture { authenticator, _inbox: inbox, .. } = env;
-    let prove = async |(password, host): (&'static str, u8)| {
+    let verify = async |(password, host): (&'static str, u8)| {
         let mut credentials = Credentials::default();
         credentials.add("username", "amy");
         credentials.add("password", password);
@@ -371,13 +388,13 @@ fn check_concurrently(
             .await
             .map(drop)
     };
-    let mut checks: Vec<_> = logins.iter().map(|login| Box::pin(prove(*login))).collect();
+    let mut checks: Vec<_> = logins.iter().map(|login| Box::pin(verify(*login))).collect();
     assert!(checks.iter_mut().all(|check| block_on(poll_once(check)).is_none()));
     drop(checks.remove(0));
     let (mut jobs, throttle) = (0, Arc::new(throttle));
     let finish = |mut check| loop {
         jobs += worker::run_queued(&inbox, &throttle);
-        authenticator.collect();
+        authenticator.wake_tasks();
         if let Some(result) = block_on(poll_once(&mut check)) {
             return result;
         }
@@ -395,9 +412,9 @@ fn concurrent_identical_passwords_share_one_job() {
 }
 
 #[test]
-fn a_throttled_address_does_not_fail_the_checks_that_joined_its_job() {
+fn throttled_address_does_not_fail_joined_checks() {
     let throttle = Throttle::default();
-    (0..1_000).for_each(|_| throttle.failed("", IpAddr::from([127, 0, 0, 1]), 0));
+    (0..1_000).for_each(|_| throttle.record_failure("", IpAddr::from([127, 0, 0, 1]), 0));
     let (results, jobs) = check_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);
     assert_eq!((results, jobs), (vec![Err(Denial::Throttled), Ok(())], 2));
 }

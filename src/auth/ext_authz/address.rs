@@ -20,7 +20,6 @@ pub enum Address {
     },
 }
 
-/// Why an address is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     #[error("{0}; {EXPECTED}")]
@@ -79,7 +78,7 @@ impl fmt::Display for Address {
 }
 
 /// Connects to a Unix socket without blocking the thread.
-pub(super) fn unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
+pub(super) fn connect_unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     // It succeeds or fails immediately, even if the service's backlog is full.
@@ -88,7 +87,7 @@ pub(super) fn unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
 }
 
 /// Connects to any address of a host. The name is resolved each time.
-pub(super) async fn tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>> {
+pub(super) async fn connect_tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>> {
     let name = (host.to_owned(), port);
     let addresses = match host.parse::<IpAddr>() {
         Ok(address) => vec![(address, port).into()],

@@ -57,19 +57,19 @@ mod tests {
 
     #[test]
     fn decisions_expire_and_the_cache_is_bounded() {
-        let (mut answers, start) = (DecisionCache::default(), now());
+        let (mut cache, start) = (DecisionCache::default(), now());
         let until = start + Duration::from_secs(1);
-        answers.add(b"a", true, until);
-        answers.add(b"b", false, until);
-        assert_eq!(answers.get(b"a", start), Some(true));
-        assert_eq!(answers.get(b"b", start), Some(false));
-        assert_eq!(answers.get(b"c", start), None);
-        assert_eq!(answers.get(b"a", until), None);
+        cache.add(b"a", true, until);
+        cache.add(b"b", false, until);
+        assert_eq!(cache.get(b"a", start), Some(true));
+        assert_eq!(cache.get(b"b", start), Some(false));
+        assert_eq!(cache.get(b"c", start), None);
+        assert_eq!(cache.get(b"a", until), None);
         for number in 0..3 * POLICY_CACHE_MAX {
-            answers.add(&number.to_le_bytes(), true, until);
-            assert!(answers.young.len() + answers.old.len() <= 2 * POLICY_CACHE_MAX);
+            cache.add(&number.to_le_bytes(), true, until);
+            assert!(cache.young.len() + cache.old.len() <= 2 * POLICY_CACHE_MAX);
         }
         let last = 3 * POLICY_CACHE_MAX - 1;
-        assert_eq!(answers.get(&last.to_le_bytes(), start), Some(true));
+        assert_eq!(cache.get(&last.to_le_bytes(), start), Some(true));
     }
 }

@@ -3,7 +3,7 @@
 use nacre_proto::services::authorization::{
     Address, AttributeContext, CheckRequest, HttpRequest, Peer, Request, SocketAddress,
 };
-use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::key::PUBLIC;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::net::IpAddr;
@@ -16,7 +16,6 @@ const ALL: &str = "*";
 const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*').remove(b':');
 
-/// The protocol of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     Grpc,
@@ -48,10 +47,10 @@ impl AuthzCheck {
     pub fn new(principal: &Rc<Principal>, action: Action, resource: &Resource<'_>) -> Option<Self> {
         let Resource::Item { namespace, group, kind, name } = *resource else { return None };
         let kind = match kind {
-            Kind::Config => "config",
-            Kind::Lock => "lock",
-            Kind::Naming => "naming",
-            Kind::Ai => "ai",
+            ResourceKind::Config => "config",
+            ResourceKind::Lock => "lock",
+            ResourceKind::Naming => "naming",
+            ResourceKind::Ai => "ai",
         };
         let or_default = |text: &str, blank: &str| match text.trim() {
             "" => blank.into(),
@@ -76,13 +75,13 @@ impl AuthzCheck {
     }
 
     /// The `ext_authz` request. Attributes without an HTTP equivalent are in `context_extensions`.
-    pub(super) fn message(&self, from: IpAddr, via: Protocol) -> CheckRequest {
+    pub(super) fn message(&self, from: IpAddr, protocol: Protocol) -> CheckRequest {
         let Self { principal, action, kind, namespace, group, name } = self;
         let (action, method) = match action {
             Action::Read => ("read", "GET"),
             Action::Write => ("write", "PUT"),
         };
-        let via = match via {
+        let protocol = match protocol {
             Protocol::Grpc => "grpc",
             Protocol::Http => "http",
         };
@@ -96,7 +95,7 @@ impl AuthzCheck {
             ("namespace", namespace),
             ("group", group),
             ("name", name),
-            ("protocol", via),
+            ("protocol", protocol),
         ];
         let address = SocketAddress { address: from.to_canonical().to_string() };
         let source = Peer {

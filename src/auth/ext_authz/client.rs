@@ -1,7 +1,7 @@
 //! One core's connection to the policy service, which multiplexes all checks. A driver task owns
 //! it while there are checks, and until it has been idle for a while.
 
-use super::address::{Address, tcp, unix};
+use super::address::{Address, connect_tcp, connect_unix};
 use crate::limits::{POLICY_BACKOFF_MS, POLICY_CHECKS_MAX, POLICY_IDLE_MS, POLICY_REPLY_BYTES_MAX};
 use bytes::Bytes;
 use futures_lite::{FutureExt, StreamExt, future};
@@ -23,9 +23,9 @@ use tokio::sync::oneshot;
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct Client(Rc<Shared>);
+pub struct Client(Rc<ClientState>);
 
-struct Shared {
+struct ClientState {
     address: Address,
     /// Checks that have not been sent yet.
     queue: RefCell<VecDeque<Check>>,
@@ -48,7 +48,7 @@ struct Check {
 
 impl Client {
     pub fn new(address: Address) -> Self {
-        Self(Rc::new(Shared {
+        Self(Rc::new(ClientState {
             address,
             queue: RefCell::default(),
             is_running: Cell::default(),
@@ -90,7 +90,7 @@ impl Client {
 }
 
 /// Runs one connection after the other while there are checks.
-async fn drive(shared: Rc<Shared>) {
+async fn drive(shared: Rc<ClientState>) {
     loop {
         let session = async { future::or(shared.stalled(), shared.serve()).await };
         let result = isolate_future("policy", session).await;
@@ -111,7 +111,7 @@ async fn drive(shared: Rc<Shared>) {
     }
 }
 
-impl Shared {
+impl ClientState {
     fn wake_driver(&self) {
         if let Some(driver) = self.driver.take() {
             driver.wake();
@@ -140,11 +140,12 @@ impl Shared {
         let counter = self.received_bytes.clone();
         match &self.address {
             Address::Unix(path) => {
-                let socket = Socket::new(unix(path)?.into()).with_counter(counter);
+                let socket = Socket::new(connect_unix(path)?.into()).with_counter(counter);
                 grpc::Client::handshake(socket, options).await
             }
             Address::Tcp { host, port, trust } => {
-                let socket = Socket::new(tcp(host, *port).await?.into()).with_counter(counter);
+                let socket =
+                    Socket::new(connect_tcp(host, *port).await?.into()).with_counter(counter);
                 let Some(trust) = trust else {
                     return grpc::Client::handshake(socket, options).await;
                 };

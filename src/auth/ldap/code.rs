@@ -136,8 +136,8 @@ mod tests {
             // Not in the RFC: other codes that servers may send.
             (4_096, "unknown", '-', '?'),
         ] {
-            let found = (symbol(is_bound(code)), symbol(is_found(code)));
-            assert_eq!(found, (bind, search), "{code} {name}");
+            let actual = (symbol(is_bound(code)), symbol(is_found(code)));
+            assert_eq!(actual, (bind, search), "{code} {name}");
         }
     }
 }

@@ -45,7 +45,6 @@ impl LdapConfig {
     }
 }
 
-/// The address of an LDAP server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
     /// In lower case; an IPv6 address has no brackets.

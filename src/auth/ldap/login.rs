@@ -43,13 +43,14 @@ impl<'a> Login<'a> {
     /// This server did not decide.
     pub async fn run(&self, server: &Server) -> Result<bool, DirectoryError> {
         let config = self.config;
-        let mut ldap = self.step(self.connect(server, config.start_tls)).await?;
+        let mut ldap = self.with_timeout(self.connect(server, config.start_tls)).await?;
         if let Some(template) = &config.template {
             let entry = template.replace("{0}", &dn_escape(self.name));
             return self.verify(ldap, &entry).await;
         }
         let Matches { entries, mut referrals } = self.search(&mut ldap, &config.base).await?;
-        let mut found: Vec<_> = entries.into_iter().map(|entry| (ldap.clone(), entry)).collect();
+        let mut candidates: Vec<_> =
+            entries.into_iter().map(|entry| (ldap.clone(), entry)).collect();
         let mut visited = vec![(server, config.base.clone())];
         while let Some(urls) = referrals.pop() {
             let Some(target) = urls.iter().find_map(|url| self.allowed_target(url)) else {
@@ -67,14 +68,14 @@ impl<'a> Login<'a> {
                 let error = format!("more than {DIRECTORY_REFERRALS_MAX} referrals");
                 return Err(DirectoryError::Inconclusive(io::Error::other(error)));
             }
-            let (ldap, more) = self.follow(target.0, &target.1).await?;
-            found.extend(more.entries.into_iter().map(|entry| (ldap.clone(), entry)));
+            let (ldap, more) = self.follow_referral(target.0, &target.1).await?;
+            candidates.extend(more.entries.into_iter().map(|entry| (ldap.clone(), entry)));
             referrals.extend(more.referrals);
             visited.push(target);
         }
-        match found.pop() {
+        match candidates.pop() {
             // An empty DN would make the bind anonymous.
-            Some((ldap, entry)) if found.is_empty() && !entry.is_empty() => {
+            Some((ldap, entry)) if candidates.is_empty() && !entry.is_empty() => {
                 self.verify(ldap, &entry).await
             }
             _ => Ok(false),
@@ -95,9 +96,13 @@ impl<'a> Login<'a> {
     }
 
     /// Searches a referral's target. Its failure does not mark the referring server as down.
-    async fn follow(&self, server: &Server, base: &str) -> Result<(Ldap, Matches), DirectoryError> {
+    async fn follow_referral(
+        &self,
+        server: &Server,
+        base: &str,
+    ) -> Result<(Ldap, Matches), DirectoryError> {
         let searched = async {
-            let mut ldap = self.step(self.connect(server, true)).await?;
+            let mut ldap = self.with_timeout(self.connect(server, true)).await?;
             let matches = self.search(&mut ldap, base).await?;
             Ok((ldap, matches))
         };
@@ -110,8 +115,7 @@ impl<'a> Login<'a> {
         )
     }
 
-    /// Applies the timeout to one step.
-    async fn step<T>(
+    async fn with_timeout<T>(
         &self,
         step: impl Future<Output = Result<T, DirectoryError>>,
     ) -> Result<T, DirectoryError> {
@@ -148,14 +152,14 @@ impl<'a> Login<'a> {
         dn: &str,
         password: &str,
     ) -> Result<bool, DirectoryError> {
-        self.step(async { code::is_bound(ldap.simple_bind(dn, password).await?.rc) }).await
+        self.with_timeout(async { code::is_bound(ldap.simple_bind(dn, password).await?.rc) }).await
     }
 
     /// Binds as the user, and ends the session.
     async fn verify(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
         let is_valid = self.bind(&mut ldap, entry, self.password).await?;
         // The outcome is decided, so a failed unbind does not matter.
-        let _ = self.step(async { Ok(ldap.unbind().await?) }).await;
+        let _ = self.with_timeout(async { Ok(ldap.unbind().await?) }).await;
         Ok(is_valid)
     }
 
@@ -165,7 +169,7 @@ impl<'a> Login<'a> {
             // An outage: repeating the bind at each login might lock the search account.
             return Err(io::Error::other("invalid credentials of the search account").into());
         }
-        self.step(self.read_matches(ldap, base)).await
+        self.with_timeout(self.read_matches(ldap, base)).await
     }
 
     async fn read_matches(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {

@@ -29,7 +29,7 @@ fn directory(port: u16) -> Arc<Directory> {
 fn login(responses: &[Vec<u8>]) -> (LdapOutcome, bool) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let directory = directory(listener.local_addr().unwrap().port());
-    let verdict = thread::scope(|scope| {
+    let outcome = thread::scope(|scope| {
         scope.spawn(|| {
             let (mut stream, _) = listener.accept().unwrap();
             for response in responses {
@@ -39,7 +39,7 @@ fn login(responses: &[Vec<u8>]) -> (LdapOutcome, bool) {
         });
         directory.reserve().unwrap().check("bob", "secret")
     });
-    (verdict, directory.skip_until_ms[0].load(Relaxed) > 0)
+    (outcome, directory.skip_until_ms[0].load(Relaxed) > 0)
 }
 
 const BIND_DONE: u8 = 0x61;
@@ -54,7 +54,7 @@ fn entry(dn: &str) -> Vec<u8> {
     [&[0x30, length + 9, 2, 1, 1, 0x64, length + 4, 4, length], dn.as_bytes(), &[0x30, 0]].concat()
 }
 
-fn found(dns: &[&str], code: u8) -> Vec<u8> {
+fn search_response(dns: &[&str], code: u8) -> Vec<u8> {
     dns.iter().flat_map(|dn| entry(dn)).chain(result(1, SEARCH_DONE, code)).collect()
 }
 
@@ -68,7 +68,7 @@ fn only_an_outage_marks_the_server_as_down() {
         (51, (LdapOutcome::Unreachable, true)),
     ] {
         assert_eq!(
-            login(&[found(&["uid=bob"], 0), result(2, BIND_DONE, code)]),
+            login(&[search_response(&["uid=bob"], 0), result(2, BIND_DONE, code)]),
             expected,
             "{code}"
         );
@@ -76,9 +76,9 @@ fn only_an_outage_marks_the_server_as_down() {
 }
 
 #[test]
-fn a_name_needs_exactly_one_entry() {
+fn login_requires_exactly_one_entry() {
     for (dns, code) in [(&[][..], 0), (&["uid=a", "uid=b"], 0), (&[""], 0), (&["uid=a"], 4)] {
-        assert_eq!(login(&[found(dns, code)]), (LdapOutcome::Rejected, false), "{dns:?}");
+        assert_eq!(login(&[search_response(dns, code)]), (LdapOutcome::Rejected, false), "{dns:?}");
     }
 }
 

@@ -83,7 +83,7 @@ mod tests {
 
     /// RFC 7636, appendix B.
     #[test]
-    fn the_challenge_is_the_hash_of_the_verifier_as_text() {
+    fn pkce_challenge_matches_rfc_7636() {
         let verifier = "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk";
         let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(verifier));
         assert_eq!(challenge, "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM");

@@ -15,29 +15,29 @@ const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
 ///
 /// # Errors
 /// The name is invalid, or there are too many roles.
-pub fn from_payload(payload: &Payload, rules: &OidcSettings) -> Result<Claims, Denial> {
+pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims, Denial> {
     let reject = |reason: &str| {
         tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
         Denial::Invalid
     };
     let named = |claim: &str| payload.get(claim)?.as_str().filter(|name| !name.trim().is_empty());
-    let name = named(&rules.name_claim).or_else(|| NAMES.into_iter().find_map(named));
+    let name = named(&settings.name_claim).or_else(|| NAMES.into_iter().find_map(named));
     let name = name.ok_or_else(|| reject("no claim contains a user name"))?;
     if name.len() > PROVIDER_NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(reject("the user name is too long or contains control characters"));
     }
-    let roles = roles(payload, rules);
+    let roles = roles(payload, settings);
     if roles.iter().map(|role| role.len()).sum::<usize>() > PROVIDER_ROLES_BYTES_MAX {
         return Err(reject("too many roles; set roles-claim, or filter them at the provider"));
     }
     let expires_s = payload.get("exp").and_then(Value::as_f64).unwrap_or_default() as u64;
     let user = Subject { name: format!("{PREFIX}{name}").into(), roles, credential: None };
-    Ok(Claims { user, expires_s: expires_s.saturating_add(rules.skew_s) })
+    Ok(Claims { user, expires_s: expires_s.saturating_add(settings.skew_s) })
 }
 
 /// Whether a payload has any role claim.
-pub fn has_roles(payload: &Payload, rules: &OidcSettings) -> bool {
-    !role_claims(payload, rules).is_empty()
+pub fn has_roles(payload: &Payload, settings: &OidcSettings) -> bool {
+    !role_claims(payload, settings).is_empty()
 }
 
 /// Adds the claims of another source about the same user. Arrays and objects are merged, so that
@@ -59,13 +59,13 @@ fn merge_claims(claims: &mut Payload, more: Payload) {
     }
 }
 
-/// The claims that hold roles.
-fn role_claims<'a>(payload: &'a Payload, rules: &OidcSettings) -> Vec<&'a Value> {
-    let claim = &rules.roles_claim;
+fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Value> {
+    let claim = &settings.roles_claim;
     // `roles` is the default of Nacos, which then also reads the other claims.
     if claim.is_empty() || claim == "roles" {
         let realm_roles = || payload.get("realm_access")?.get("roles");
-        let client_roles = || payload.get("resource_access")?.get(&rules.client_id)?.get("roles");
+        let client_roles =
+            || payload.get("resource_access")?.get(&settings.client_id)?.get("roles");
         let usual = [payload.get("roles"), payload.get("groups"), realm_roles(), client_roles()];
         return usual.into_iter().flatten().collect();
     }
@@ -80,9 +80,9 @@ fn role_claims<'a>(payload: &'a Payload, rules: &OidcSettings) -> Vec<&'a Value>
 }
 
 /// Sorted, without duplicates.
-fn roles(payload: &Payload, rules: &OidcSettings) -> Box<[Box<str>]> {
+fn roles(payload: &Payload, settings: &OidcSettings) -> Box<[Box<str>]> {
     let mut roles: Vec<Box<str>> = Vec::new();
-    for list in role_claims(payload, rules) {
+    for list in role_claims(payload, settings) {
         match list {
             Value::Array(all) => {
                 roles.extend(all.iter().filter_map(Value::as_str).map(Into::into));
@@ -91,7 +91,7 @@ fn roles(payload: &Payload, rules: &OidcSettings) -> Box<[Box<str>]> {
             _ => {}
         }
     }
-    let is_admin = roles.iter().any(|role| **role == *rules.admin_role && !role.is_empty());
+    let is_admin = roles.iter().any(|role| **role == *settings.admin_role && !role.is_empty());
     // Only the configured role grants administrator status, whatever the other roles are called.
     roles.retain(|role| **role != *ROLE_ADMIN && !role.is_empty());
     if is_admin {

@@ -22,13 +22,13 @@ use std::time::Duration;
 
 /// An authorization code from the browser, with its PKCE verifier and nonce.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Exchange {
+pub struct CodeGrant {
     pub code: String,
     pub verifier: String,
     pub nonce: String,
 }
 
-impl fmt::Debug for Exchange {
+impl fmt::Debug for CodeGrant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Exchange(…)")
     }
@@ -40,7 +40,6 @@ pub struct Client {
     tokens: Arc<TokenKeys>,
     agent: Agent,
     clock: Clock,
-    /// The last fetched key set.
     key_set: Value,
     next_refresh_ms: u64,
     /// The last error, so that a long outage is logged once.
@@ -49,14 +48,14 @@ pub struct Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Client({})", self.oidc.rules.issuer)
+        write!(f, "Client({})", self.oidc.settings.issuer)
     }
 }
 
 impl Client {
     pub fn new(oidc: Arc<Oidc>, tokens: Arc<TokenKeys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
-        let config = http::config(oidc.rules.trust.as_ref())
+        let config = http::config(oidc.settings.trust.as_ref())
             .proxy(Proxy::try_from_env())
             .timeout_global(timeout);
         let agent = config.build().new_agent();
@@ -83,8 +82,8 @@ impl Client {
         self.clock.tick().now.tick_ms
     }
 
-    /// Fetches the keys for a token with an unknown one. Jobs that queued up behind a fetch share
-    /// its result.
+    /// Fetches the keys for a token with an unknown key ID. Jobs queued behind a fetch share its
+    /// result.
     pub fn refresh_unless_recent(&mut self) {
         if self.now_ms() >= self.oidc.next_fetch_ms.load(Ordering::Relaxed) {
             self.refresh();
@@ -94,12 +93,12 @@ impl Client {
     /// Fetches the provider's discovery document and keys. The current keys stay in use if that
     /// fails.
     fn refresh(&mut self) -> bool {
-        let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.into()));
+        let outcome = isolate("oidc", || self.fetch_metadata()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
         self.oidc.record_fetch(now_ms);
         match outcome {
             Ok(metadata) => {
-                self.next_refresh_ms = now_ms + self.oidc.rules.keys_ttl_s * 1_000;
+                self.next_refresh_ms = now_ms + self.oidc.settings.keys_ttl_s * 1_000;
                 if self.last_error.take().is_some() {
                     tracing::warn!(target: "nacre::auth", "identity provider is reachable again");
                 }
@@ -109,7 +108,7 @@ impl Client {
             Err(fetch_error) => {
                 self.next_refresh_ms = now_ms + PROVIDER_BACKOFF_MS;
                 if self.last_error.as_ref() != Some(&fetch_error) {
-                    let issuer = &self.oidc.rules.issuer;
+                    let issuer = &self.oidc.settings.issuer;
                     tracing::warn!(
                         target: "nacre::auth",
                         issuer,
@@ -123,13 +122,13 @@ impl Client {
         }
     }
 
-    fn read(&mut self) -> Result<ProviderMetadata, ProviderError> {
-        let rules = &self.oidc.rules;
+    fn fetch_metadata(&mut self) -> Result<ProviderMetadata, ProviderError> {
+        let rules = &self.oidc.settings;
         let discovery = format!("{}/.well-known/openid-configuration", rules.issuer);
-        let discovery = self.json(&discovery, None)?;
+        let discovery = self.get_json(&discovery, None)?;
         let mut set = Value::Null;
-        let metadata = ProviderMetadata::read(&discovery, rules, |address| {
-            set = self.json(address, None)?;
+        let metadata = ProviderMetadata::from_discovery(&discovery, rules, |address| {
+            set = self.get_json(address, None)?;
             Ok(set.clone())
         })?;
         if self.key_set != set {
@@ -141,14 +140,11 @@ impl Client {
     }
 
     /// Exchanges an authorization code for the user's claims.
-    ///
-    /// # Errors
-    /// The provider is unreachable, or rejects the login.
-    pub fn exchange(&mut self, grant: &Exchange) -> Result<Claims, Denial> {
+    pub fn exchange(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
         isolate("oidc", || self.redeem(grant)).unwrap_or(Err(Denial::NoProvider))
     }
 
-    fn redeem(&mut self, grant: &Exchange) -> Result<Claims, Denial> {
+    fn redeem(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
         if self.oidc.metadata().is_none() && !self.refresh() {
             return Err(Denial::NoProvider);
         }
@@ -158,17 +154,17 @@ impl Client {
         let text = |name: &str| tokens.get(name).and_then(Value::as_str);
         let id_token =
             text("id_token").ok_or_else(|| reject_login("the token response has no id_token"))?;
-        let audience = [oidc.rules.client_id.clone()];
+        let audience = [oidc.settings.client_id.clone()];
         let now_s = self.clock.tick().now.unix_ms / 1_000;
-        let open = |metadata: &ProviderMetadata| {
-            metadata.verify_token(id_token, &oidc.rules, &audience, now_s)
+        let verify = |metadata: &ProviderMetadata| {
+            metadata.verify_token(id_token, &oidc.settings, &audience, now_s)
         };
-        let mut opened = open(&metadata);
-        if opened == Err(TokenError::UnknownKey) && self.refresh() {
+        let mut verified = verify(&metadata);
+        if verified == Err(TokenError::UnknownKey) && self.refresh() {
             let newer = oidc.metadata().ok_or(Denial::NoProvider)?;
-            opened = open(&newer);
+            verified = verify(&newer);
         }
-        let mut payload = opened.map_err(|error| match error {
+        let mut payload = verified.map_err(|error| match error {
             TokenError::Denied(denial) => denial,
             TokenError::UnknownKey => {
                 reject_login("the ID token is signed with an unpublished key")
@@ -178,19 +174,19 @@ impl Client {
         if claim("nonce") != Some(&grant.nonce) {
             return Err(reject_login("the ID token has the wrong nonce"));
         }
-        if claim("azp").is_some_and(|party| party != oidc.rules.client_id) {
+        if claim("azp").is_some_and(|party| party != oidc.settings.client_id) {
             return Err(reject_login("the ID token was issued to another client"));
         }
         self.add_missing_claims(&mut payload, &metadata, text("access_token"));
-        claims::from_payload(&payload, &oidc.rules)
+        claims::from_payload(&payload, &oidc.settings)
     }
 
     fn request_tokens(
         &self,
         metadata: &ProviderMetadata,
-        grant: &Exchange,
+        grant: &CodeGrant,
     ) -> Result<Value, Denial> {
-        let rules = &self.oidc.rules;
+        let rules = &self.oidc.settings;
         let (id, secret) = (&rules.client_id, &rules.client_secret.0);
         let mut form = vec![
             ("grant_type", "authorization_code"),
@@ -208,13 +204,13 @@ impl Client {
             let pair = STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret)));
             request = request.header("authorization", format!("Basic {pair}"));
         }
-        let sent = request.send_form(form).map_err(|error| {
+        let response = request.send_form(form).map_err(|error| {
             let error = request_error(error);
             tracing::warn!(target: "nacre::auth", %error, "OIDC token request failed");
             Denial::NoProvider
         })?;
-        let status = sent.status().as_u16();
-        let json = body(sent).map_err(|reason| reject_login(&reason))?;
+        let status = response.status().as_u16();
+        let json = read_json(response).map_err(|reason| reject_login(&reason))?;
         if status == 200 {
             return Ok(json);
         }
@@ -233,11 +229,11 @@ impl Client {
         metadata: &ProviderMetadata,
         access: Option<&str>,
     ) {
-        let (rules, Some(access)) = (&self.oidc.rules, access) else { return };
+        let (rules, Some(access)) = (&self.oidc.settings, access) else { return };
         if (!payload.contains_key(&rules.name_claim) || !claims::has_roles(payload, rules))
             && let Some(address) = &metadata.userinfo
         {
-            match self.json(address, Some(access)) {
+            match self.get_json(address, Some(access)) {
                 Ok(Value::Object(more)) => claims::merge(payload, more),
                 Ok(_) => {}
                 Err(cause) => {
@@ -254,21 +250,21 @@ impl Client {
         }
     }
 
-    fn json(&self, address: &str, token: Option<&str>) -> Result<Value, ProviderError> {
-        let mut request = self.agent.get(address).header("accept", "application/json");
+    fn get_json(&self, url: &str, token: Option<&str>) -> Result<Value, ProviderError> {
+        let mut request = self.agent.get(url).header("accept", "application/json");
         if let Some(token) = token {
             request = request.header("authorization", format!("Bearer {token}"));
         }
-        let failed = |reason| ProviderError::Request { url: address.to_owned(), reason };
+        let failed = |reason| ProviderError::Request { url: url.to_owned(), reason };
         let response = request.call().map_err(|error| failed(request_error(error).to_string()))?;
         match response.status().as_u16() {
-            200 => body(response).map_err(failed),
-            status => Err(ProviderError::Status { url: address.to_owned(), status }),
+            200 => read_json(response).map_err(failed),
+            status => Err(ProviderError::Status { url: url.to_owned(), status }),
         }
     }
 }
 
-fn body(response: Response<Body>) -> Result<Value, String> {
+fn read_json(response: Response<Body>) -> Result<Value, String> {
     let body = http::read_body(response, PROVIDER_BODY_BYTES_MAX);
     let body = body.map_err(|error| request_error(error).to_string())?;
     serde_json::from_slice(&body).map_err(|_| "the response is not JSON".to_owned())

@@ -7,7 +7,6 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use serde_json::Value;
 use std::str::FromStr;
 
-/// One key that signs tokens.
 #[derive(Debug)]
 pub struct Key {
     id: Option<String>,
@@ -36,17 +35,15 @@ impl Key {
 
 /// The usable keys of a set. Keys of unknown types and encryption keys are skipped (RFC 7517, 5),
 /// as are shared secrets, which should never be published.
-///
-/// # Errors
-/// It is not a set of keys.
-pub fn read(set: &Value) -> Result<Vec<Key>, ProviderError> {
+pub fn parse_key_set(set: &Value) -> Result<Vec<Key>, ProviderError> {
     let all = set.get("keys").and_then(Value::as_array).ok_or(ProviderError::InvalidKeySet)?;
-    Ok(all.iter().filter_map(usable).take(PROVIDER_KEYS_MAX).collect())
+    Ok(all.iter().filter_map(parse_signing_key).take(PROVIDER_KEYS_MAX).collect())
 }
 
-fn usable(key: &Value) -> Option<Key> {
+fn parse_signing_key(key: &Value) -> Option<Key> {
     let key: Jwk = serde_json::from_value(key.clone()).ok()?;
-    if key.common.public_key_use.as_ref().is_some_and(|what| *what != PublicKeyUse::Signature) {
+    if key.common.public_key_use.as_ref().is_some_and(|key_use| *key_use != PublicKeyUse::Signature)
+    {
         return None;
     }
     let curve = match &key.algorithm {

@@ -33,7 +33,6 @@ pub struct ProviderMetadata {
     pub authorization: String,
     /// Where a code is exchanged for tokens.
     pub token: String,
-    /// The UserInfo endpoint.
     pub userinfo: Option<String>,
     /// Whether the client secret is sent in the body of the token request.
     pub is_secret_in_body: bool,
@@ -42,31 +41,28 @@ pub struct ProviderMetadata {
 
 impl ProviderMetadata {
     /// Parses the discovery document. `fetch` gets the key set from a URL.
-    ///
-    /// # Errors
-    /// What is wrong with it.
-    pub fn read(
+    pub fn from_discovery(
         discovery: &Value,
-        rules: &OidcSettings,
+        settings: &OidcSettings,
         fetch: impl FnOnce(&str) -> Result<Value, ProviderError>,
     ) -> Result<Self, ProviderError> {
         let text = |name: &str| discovery.get(name).and_then(Value::as_str);
         let issuer = text("issuer").unwrap_or_default();
         // Some providers are inconsistent about the trailing slash.
-        if issuer.trim_end_matches('/') != rules.issuer {
+        if issuer.trim_end_matches('/') != settings.issuer {
             return Err(ProviderError::Issuer {
                 found: issuer.to_owned(),
-                expected: rules.issuer.clone(),
+                expected: settings.issuer.clone(),
             });
         }
         let address = |name: &'static str| match text(name) {
-            Some(address) if is_secure_enough(address, &rules.issuer) => Ok(address.to_owned()),
+            Some(address) if is_secure_enough(address, &settings.issuer) => Ok(address.to_owned()),
             Some(address) => {
                 Err(ProviderError::InsecureUrl { field: name, url: address.to_owned() })
             }
             None => Err(ProviderError::MissingField(name)),
         };
-        let keys = keys::read(&fetch(&address("jwks_uri")?)?)?;
+        let keys = keys::parse_key_set(&fetch(&address("jwks_uri")?)?)?;
         if keys.is_empty() {
             return Err(ProviderError::NoSigningKey);
         }
@@ -111,9 +107,6 @@ impl ProviderMetadata {
     }
 
     /// Verifies signature and issuer, and the audience if there are `audiences`.
-    ///
-    /// # Errors
-    /// The token is invalid, or its key is unknown.
     pub fn verify_signed(
         &self,
         token: &str,

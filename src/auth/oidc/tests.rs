@@ -11,7 +11,7 @@ const ISSUER: &str = "https://id.example.org/main";
 const NOW_S: u64 = 1_000_000;
 const NOW: Now = Now { tick_ms: 7, unix_ms: NOW_S * 1_000 };
 
-pub fn rules() -> OidcSettings {
+pub fn settings() -> OidcSettings {
     OidcSettings {
         issuer: ISSUER.to_owned(),
         client_id: "nacre".to_owned(),
@@ -55,7 +55,8 @@ impl TestProvider {
         let mut provider = Self { pair, oidc };
         let set = json!({ "keys": [provider.jwk()] });
         let published =
-            ProviderMetadata::read(&discovery(), &provider.oidc.rules, |_| Ok(set)).expect("good");
+            ProviderMetadata::from_discovery(&discovery(), &provider.oidc.settings, |_| Ok(set))
+                .expect("good");
         provider.oidc.metadata = ArcSwapOption::from_pointee(published);
         provider
     }
@@ -98,7 +99,7 @@ fn payload(changes: &Value) -> Value {
 
 #[test]
 fn token_claims_are_validated() {
-    let provider = TestProvider::new(rules());
+    let provider = TestProvider::new(settings());
     let invalid = Err(TokenError::Denied(Denial::Invalid));
     let expired = Err(TokenError::Denied(Denial::Expired));
     for (changes, expected) in [
@@ -128,7 +129,7 @@ fn token_claims_are_validated() {
 
 #[test]
 fn only_published_keys_and_allowed_algorithms_are_accepted() {
-    let provider = TestProvider::new(rules());
+    let provider = TestProvider::new(settings());
     let good = payload(&json!({}));
     let algorithm = Err(TokenError::Denied(Denial::Algorithm));
     let invalid = Err(TokenError::Denied(Denial::Invalid));
@@ -149,7 +150,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
     let forged = URL_SAFE_NO_PAD.encode(hmac::sign(&secret, text.as_bytes()));
     assert_eq!(check(&format!("{text}.{forged}")), algorithm);
 
-    let other = TestProvider::new(rules());
+    let other = TestProvider::new(settings());
     assert_eq!(check(&other.sign(&header, &good)), invalid, "another key of the same name");
     let (_, signature) = token.rsplit_once('.').expect("a signature");
     let changed = unsigned(&header, &payload(&json!({ "groups": ["chiefs"] })));
@@ -168,14 +169,14 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
 /// Any client can invent key IDs.
 #[test]
 fn fetches_for_unknown_keys_are_rate_limited() {
-    let provider = TestProvider::new(rules());
+    let provider = TestProvider::new(settings());
     let token = provider.sign(&json!({ "alg": "ES256", "kid": "two" }), &payload(&json!({})));
     let at = |tick_ms| provider.oidc.verify(&token, Now { tick_ms, ..NOW }).unwrap_err();
     assert_eq!(at(7), TokenError::UnknownKey);
     provider.oidc.record_fetch(7);
     assert_eq!(at(8), TokenError::Denied(Denial::Invalid));
     assert_eq!(at(7 + PROVIDER_BACKOFF_MS), TokenError::UnknownKey);
-    let unknown = Oidc::new(rules());
+    let unknown = Oidc::new(settings());
     assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::UnknownKey);
     unknown.record_fetch(7);
     assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::Denied(Denial::NoProvider));
@@ -195,8 +196,8 @@ fn claims_become_roles() {
         "groups": ["b", "a"], "roles": "a", "realm_access": { "roles": ["c"] },
         "resource_access": { "nacre": { "roles": ["d"] }, "other": { "roles": ["chiefs"] } },
     });
-    assert_eq!(found(rules(), usual.clone()), of("OIDC_ann", &["a", "b", "c", "d"]));
-    let named = |name: &str| OidcSettings { roles_claim: name.to_owned(), ..rules() };
+    assert_eq!(found(settings(), usual.clone()), of("OIDC_ann", &["a", "b", "c", "d"]));
+    let named = |name: &str| OidcSettings { roles_claim: name.to_owned(), ..settings() };
     assert_eq!(found(named("realm_access.roles"), usual.clone()).1, ["c"]);
     assert_eq!(found(named("roles"), usual.clone()).1, ["a", "b", "c", "d"]);
     assert_eq!(found(named("$.roles"), usual.clone()).1, ["a"]);
@@ -205,23 +206,23 @@ fn claims_become_roles() {
     assert_eq!(found(named(address), json!({ address: ["e", 5, null] })).1, ["e"]);
 
     let chief = json!({ "groups": ["chiefs"] });
-    assert_eq!(found(rules(), chief.clone()).1, [ROLE_ADMIN, "chiefs"]);
-    let nobody = OidcSettings { admin_role: String::new(), ..rules() };
+    assert_eq!(found(settings(), chief.clone()).1, [ROLE_ADMIN, "chiefs"]);
+    let nobody = OidcSettings { admin_role: String::new(), ..settings() };
     assert_eq!(found(nobody, json!({ "groups": ["chiefs", "", ROLE_ADMIN] })).1, ["chiefs"]);
 
     let unnamed = json!({ "preferred_username": null, "email": " ", "groups": null });
-    assert_eq!(found(rules(), unnamed), of("OIDC_4711", &[]));
+    assert_eq!(found(settings(), unnamed), of("OIDC_4711", &[]));
 }
 
 #[test]
 fn discovery_document_is_validated() {
-    let provider = TestProvider::new(rules());
+    let provider = TestProvider::new(settings());
     let read = |changes: Value, keys: Value| {
         let mut document = discovery();
         for (name, value) in changes.as_object().expect("an object") {
             document[name] = value.clone();
         }
-        ProviderMetadata::read(&document, &rules(), |_| Ok(keys))
+        ProviderMetadata::from_discovery(&document, &settings(), |_| Ok(keys))
             .map(|found| found.is_secret_in_body)
             .map_err(|error| error.to_string())
     };
@@ -249,8 +250,8 @@ fn discovery_document_is_validated() {
 
 #[test]
 fn debug_output_hides_secrets() {
-    let rules = OidcSettings { client_secret: Password("hidden".to_owned()), ..rules() };
-    let brought = client::Exchange {
+    let rules = OidcSettings { client_secret: Password("hidden".to_owned()), ..settings() };
+    let brought = client::CodeGrant {
         code: "hidden".to_owned(),
         verifier: "hidden".to_owned(),
         nonce: "hidden".to_owned(),
@@ -268,6 +269,6 @@ fn roles_and_groups_of_both_tokens_are_merged() {
     let access = json!({ "sub": "1", "groups": ["b"], "realm_access": roles, "email": "second" });
     claims::merge(&mut payload, object(access));
     claims::merge(&mut payload, object(json!({ "sub": "2", "groups": ["of another user"] })));
-    let user = claims::from_payload(&payload, &rules()).expect("a user").user;
+    let user = claims::from_payload(&payload, &settings()).expect("a user").user;
     assert_eq!((&*user.name, user.roles.join(",")), ("OIDC_first", "a,b,c".to_owned()));
 }

@@ -129,7 +129,7 @@ fn weak_or_malformed_keys_are_rejected() {
     assert_eq!(decode_key(fine.trim_end_matches('=')), Ok((0..32).collect()));
     for known in PUBLISHED_KEYS {
         assert!(decode_key(known).is_err(), "{known}");
-        assert!(decode_key(&SETTING.encode(known)).is_err(), "{known}, encoded again");
+        assert!(decode_key(&KEY_BASE64.encode(known)).is_err(), "{known}, encoded again");
     }
     for (text, why) in [
         ("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwd", KeyError::TooShort),

@@ -1,13 +1,13 @@
 //! The command lines of `nacre bridge` and `nacre bridge-resolve`.
 
 use super::Error;
-use super::{DELETIONS_MAX, Environment, Servers, jobs};
+use super::{DELETIONS_MAX, Environment, Servers, jobs_parser};
 use clap::{Args, ValueEnum};
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
 use nacre_migrate::bridge::options::{BridgeOptions, Mode, share_a_database};
 use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
 use nacre_migrate::http::{self, HttpClient, HttpError, Limits, Login};
-use nacre_migrate::side::Side;
+use nacre_migrate::side::Server;
 use nacre_migrate::state::StateDirectory;
 use nacre_proto::list;
 use nacre_reconcile::Replica;
@@ -21,7 +21,7 @@ use std::time::Duration;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval of retrying a server that is unreachable at startup.
-const RETRY_EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long `bridge-resolve` waits without any progress of the bridge, and how often it checks.
 const RESOLVE_TIMEOUT_MS: u64 = 60_000;
@@ -64,7 +64,7 @@ pub struct BridgeCommand {
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
     /// Concurrent requests
-    #[arg(long, default_value_t = 16, value_parser = jobs())]
+    #[arg(long, default_value_t = 16, value_parser = jobs_parser())]
     pub jobs: u16,
 }
 
@@ -181,12 +181,12 @@ fn connect(
     state: &StateDirectory,
     environment: &Environment,
     clock: Epoch,
-) -> Result<[Side; 2], Error> {
+) -> Result<[Server; 2], Error> {
     let limits = Limits { connections: 2 * usize::from(command.jobs), timeout: REQUEST_TIMEOUT };
     let find = |address: &str, login: &Login, pinned: Vec<SocketAddr>| {
         let http = HttpClient::new(address, login.clone(), limits, clock);
         http.resolver().pin(pinned);
-        let side = Side::connect(http)?;
+        let side = Server::connect(http)?;
         Ok::<_, HttpError>((side.cluster_id()?, side))
     };
     let wait_for = |address: &str, login: &Login| {
@@ -197,9 +197,9 @@ fn connect(
                     if !std::mem::replace(&mut is_logged, true) {
                         eprintln!("waiting: {error}");
                     }
-                    thread::sleep(RETRY_EVERY);
+                    thread::sleep(RETRY_INTERVAL);
                 }
-                found => return found,
+                result => return result,
             }
         }
     };
@@ -214,15 +214,16 @@ fn connect(
         }
         return Ok([old, new]);
     }
-    let itself = || Error::cannot_run(format!("{} is the new server itself", command.source));
-    let addresses: Vec<SocketAddr> = state.load(OLD_ADDRESSES)?.ok_or_else(itself)?;
+    let same_server_error =
+        || Error::cannot_run(format!("{} is the new server itself", command.source));
+    let addresses: Vec<SocketAddr> = state.load(OLD_ADDRESSES)?.ok_or_else(same_server_error)?;
     match find(&command.source, &login, addresses.clone()) {
         Ok((id, old)) if !is_new(id) => {
             println!("{} leads to the new server now; using {addresses:?}", command.source);
             Ok([old, new])
         }
         Err(error) if !error.is_retryable() => Err(error.into()),
-        _ if command.dry_run || command.once => Err(itself()),
+        _ if command.dry_run || command.once => Err(same_server_error()),
         // The old server is gone; its copies stay until their clients have registered again.
         _ => Ok([wait_for(&command.source, &login)?.1, new]),
     }
@@ -279,6 +280,6 @@ pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
             deadline_ms = clock.elapsed_ms() + RESOLVE_TIMEOUT_MS;
         }
     }
-    let left = load()?.conflicts.len();
-    Ok((format!("{left} conflicts remain\n"), u8::from(left > 0)))
+    let remaining = load()?.conflicts.len();
+    Ok((format!("{remaining} conflicts remain\n"), u8::from(remaining > 0)))
 }

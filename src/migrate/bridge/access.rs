@@ -6,14 +6,14 @@ use crate::copy_services;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::services::{Instance, InstanceKey, ServiceName};
-use crate::side::Side;
+use crate::side::Server;
 use nacre_reconcile::Version;
 use nacre_reconcile::instance::Stamp;
 use nacre_shards::config::md5::Md5;
 use serde::Serialize;
 use serde_json::json;
 
-/// Attempts to read a config between two changes.
+/// Attempts to get a consistent read of a config that is changing.
 const READ_ATTEMPTS: usize = 5;
 
 /// The value of an item.
@@ -48,25 +48,22 @@ pub fn instance_digest(instance: &Instance) -> Md5 {
 }
 
 /// Reads a config or a persistent instance from the server at this position.
-///
-/// # Errors
-/// A request fails.
-pub fn read(sides: [&Side; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
+pub fn read(sides: [&Server; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
     match item {
         Item::Config(name) => {
             read_config(sides[at], name, sides.iter().all(|it| it.reports_usage()))
         }
-        Item::Instance(name, place) => read_instance(sides[at], name, place),
+        Item::Instance(name, key) => read_instance(sides[at], name, key),
         _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),
     }
 }
 
 fn read_instance(
-    side: &Side,
+    side: &Server,
     name: &ServiceName,
-    place: &InstanceKey,
+    key: &InstanceKey,
 ) -> Result<ItemState, HttpError> {
-    let mut instance = side.persistent(name, place)?;
+    let mut instance = side.persistent(name, key)?;
     let stamp = instance.as_mut().map(|it| side.read_provenance(name, it)).transpose()?.flatten();
     let digest = instance.as_ref().map(|it| Digest {
         content: instance_digest(it),
@@ -77,23 +74,20 @@ fn read_instance(
 }
 
 /// Whether both servers have the same settings for a service and one of its clusters.
-///
-/// # Errors
-/// A request fails.
 pub fn has_equal_settings(
-    sides: [&Side; 2],
+    sides: [&Server; 2],
     name: &ServiceName,
     cluster: &str,
 ) -> Result<bool, HttpError> {
     let both = sides[0].settings(name)?.zip(sides[1].settings(name)?);
     Ok(both.is_none_or(|(old, new)| {
-        old.has_settings_of(&new) && old.cluster(cluster) == new.cluster(cluster)
+        old.has_same_settings(&new) && old.cluster(cluster) == new.cluster(cluster)
     }))
 }
 
 /// Content and revision come from two requests; they match if the revision is the same before and
 /// after the content was read.
-fn read_config(side: &Side, name: &Name, with_usage: bool) -> Result<ItemState, HttpError> {
+fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState, HttpError> {
     let mut before = side.revision(name)?;
     for _ in 0..READ_ATTEMPTS {
         let (config, after) = (side.config(name)?, side.revision(name)?);
@@ -122,7 +116,7 @@ fn read_config(side: &Side, name: &Name, with_usage: bool) -> Result<ItemState, 
 /// # Errors
 /// The item has changed, or a request fails. The write may have been applied.
 pub fn write(
-    sides: [&Side; 2],
+    sides: [&Server; 2],
     to: usize,
     item: &Item,
     readings: &[ItemState; 2],
@@ -153,9 +147,9 @@ pub fn write(
             }
             target.replace_persistent(name, instance, is_forced)
         }
-        (Item::Instance(name, place), None) => {
-            target.deregister(name, place, false)?;
-            target.poll_persistent(name, place, &|it| it.is_none()).map(drop)
+        (Item::Instance(name, key), None) => {
+            target.deregister(name, key, false)?;
+            target.poll_persistent(name, key, &|it| it.is_none()).map(drop)
         }
         _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),
     }

@@ -15,8 +15,8 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
-const LIST: &str = "conflicts.json";
-const REQUESTS: &str = "resolve";
+const LIST_FILE: &str = "conflicts.json";
+const REQUESTS_DIR: &str = "resolve";
 
 /// Hexadecimal digits of an id.
 pub const ID_DIGITS: usize = 12;
@@ -62,19 +62,14 @@ pub struct ConflictList {
 
 impl ConflictList {
     /// `None` if no bridge has used the directory.
-    ///
-    /// # Errors
-    /// The file is unreadable or invalid.
     pub fn load(directory: &StateDirectory) -> Result<Option<Self>, StateError> {
-        directory.load(LIST)
+        directory.load(LIST_FILE)
     }
 
-    /// # Errors
-    /// The file cannot be written.
     pub fn save(&self, directory: &StateDirectory) -> Result<(), StateError> {
         // Created by the bridge, which must be able to remove the requests of any user.
-        StateDirectory(directory.0.join(REQUESTS)).create()?;
-        directory.save(LIST, self)
+        StateDirectory(directory.0.join(REQUESTS_DIR)).create()?;
+        directory.save(LIST_FILE, self)
     }
 }
 
@@ -83,28 +78,22 @@ pub fn id(item: &Item, observed: &Observation<Digest>) -> String {
     Md5::digest(&all.to_string()).to_hex()[..ID_DIGITS].to_owned()
 }
 
-/// The command that resolves conflicts.
 pub fn resolve_command(directory: &StateDirectory) -> String {
     format!("nacre bridge-resolve --state '{}' --keep old|new ID...", directory.0.display())
 }
 
 /// The file that requests to keep one server's version. The bridge removes it when it is done.
 pub fn request_path(directory: &StateDirectory, id: &str, keep: Replica) -> PathBuf {
-    directory.0.join(REQUESTS).join(format!("{id}.{}", SIDE_NAMES[index(keep)]))
+    directory.0.join(REQUESTS_DIR).join(format!("{id}.{}", SIDE_NAMES[index(keep)]))
 }
 
 /// Asks the bridge to resolve a conflict, replacing an earlier request.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn request(directory: &StateDirectory, id: &str, keep: Replica) -> Result<(), StateError> {
     remove_request(directory, id, keep.other())?;
     let path = request_path(directory, id, keep);
     fs::write(&path, "").map_err(|error| StateError::new(&path, error))
 }
 
-/// # Errors
-/// The file exists and cannot be removed.
 pub fn remove_request(
     directory: &StateDirectory,
     id: &str,
@@ -118,11 +107,8 @@ pub fn remove_request(
 }
 
 /// The server to keep, by conflict id.
-///
-/// # Errors
-/// The directory is unreadable.
 pub fn requests(directory: &StateDirectory) -> Result<HashMap<String, Replica>, StateError> {
-    let path = directory.0.join(REQUESTS);
+    let path = directory.0.join(REQUESTS_DIR);
     let entries = match fs::read_dir(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(HashMap::new()),
         entries => entries.map_err(|error| StateError::new(&path, error))?,

@@ -13,19 +13,18 @@ const TTL: [(&str, &str); 2] =
     [("preserved.heart.beat.timeout", "30000"), ("preserved.ip.delete.timeout", "60000")];
 
 /// The keys that the bridge adds.
-pub const OWN_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
+pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
 
-/// Time between two heartbeats of a copy.
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
 /// An unhealthy copy gets no heartbeats, so it is registered again before it would expire.
-const UNHEALTHY_EVERY_MS: u64 = 20_000;
+const UNHEALTHY_REFRESH_MS: u64 = 20_000;
 
 /// How long a server's list may lag behind a write.
 const LIST_LAG_MS: u64 = 1_500;
 
 /// How long a removed copy is remembered: servers keep its override for a minute.
-const REMEMBERED_MS: u64 = 120_000;
+const REMOVED_TTL_MS: u64 = 120_000;
 
 /// What the bridge adds to the metadata. It adds less if the server rejects the length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +51,7 @@ pub struct CopyRecord {
     phase: Phase,
     /// When the phase began, or the copy was last registered.
     since_ms: u64,
-    beat_ms: u64,
+    heartbeat_ms: u64,
     /// The copy as registered.
     copy: Instance,
     form: CopyForm,
@@ -77,8 +76,8 @@ pub enum CopyStep {
     /// Sends a heartbeat for the copy of this instance.
     Heartbeat(Instance),
     Remove(Instance),
-    /// Removes [`OWN_KEYS`] from the override of this instance. A console saves all metadata of an
-    /// edited copy there, and the client that registers next would look like a copy.
+    /// Removes [`BRIDGE_KEYS`] from the override of this instance. A console saves all metadata of
+    /// an edited copy there, and the client that registers next would look like a copy.
     Unmark(Instance),
     /// Copies to the original the override that already existed at this copy's address. Nacos has
     /// no other way to show that an operator, and not the departed client, set these values.
@@ -112,12 +111,12 @@ pub fn copy(instance: &Instance, side: &str, form: CopyForm) -> Instance {
 
 pub fn original(copy: &Instance) -> Instance {
     let mut original = copy.clone();
-    original.metadata.retain(|key, _| !OWN_KEYS.contains(&key.as_str()));
+    original.metadata.retain(|key, _| !BRIDGE_KEYS.contains(&key.as_str()));
     original
 }
 
 /// Whether weight and `enabled` are equal.
-fn has_state_of(one: &Instance, other: &Instance) -> bool {
+fn has_same_state(one: &Instance, other: &Instance) -> bool {
     (one.weight, one.enabled) == (other.weight, other.enabled)
 }
 
@@ -126,13 +125,21 @@ impl CopyRecord {
     pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
         let form =
             if copy.metadata.contains_key(TTL[0].0) { CopyForm::Full } else { CopyForm::MarkOnly };
-        let is_copied = |it: &&Instance| has_state_of(it, copy);
+        let is_copied = |it: &&Instance| has_same_state(it, copy);
         let overridden = original.filter(is_copied).map(|it| it.overridden).unwrap_or_default();
         Self::new(Phase::Live, Instance { overridden, ..copy.clone() }, form, 0)
     }
 
     fn new(phase: Phase, copy: Instance, form: CopyForm, now_ms: u64) -> Self {
-        Self { phase, since_ms: now_ms, beat_ms: now_ms, copy, form, accepted: None, is_new: false }
+        Self {
+            phase,
+            since_ms: now_ms,
+            heartbeat_ms: now_ms,
+            copy,
+            form,
+            accepted: None,
+            is_new: false,
+        }
     }
 
     fn is_listed_by(&self, now_ms: u64) -> bool {
@@ -148,7 +155,7 @@ fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
 pub fn edited<'a>(list: &'a [Instance], records: &Records, now_ms: u64) -> Vec<&'a Instance> {
     let is_edited = |found: &&Instance| {
         let record = records.get(&found.key()).filter(|it| it.phase == Phase::Live);
-        let differs = |it: &CopyRecord| !original(&it.copy).has_values_of(&original(found));
+        let differs = |it: &CopyRecord| !original(&it.copy).has_same_values(&original(found));
         record.is_some_and(|it| it.is_listed_by(now_ms) && differs(it))
     };
     list.iter().filter(|it| is_copy(it)).filter(is_edited).collect()
@@ -158,13 +165,13 @@ pub fn edited<'a>(list: &'a [Instance], records: &Records, now_ms: u64) -> Vec<&
 pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
     let listed = by_address(list);
     for (address, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
-        record.is_new &= !listed.get(address).is_some_and(|it| has_state_of(it, &record.copy));
+        record.is_new &= !listed.get(address).is_some_and(|it| has_same_state(it, &record.copy));
         // The client has replaced the copy, or the server has lost it.
         if !listed.contains_key(address) && record.is_listed_by(now_ms) {
             (record.phase, record.since_ms) = (Phase::Removed, now_ms);
         }
     }
-    records.retain(|_, it| it.phase == Phase::Live || now_ms < it.since_ms + REMEMBERED_MS);
+    records.retain(|_, it| it.phase == Phase::Live || now_ms < it.since_ms + REMOVED_TTL_MS);
 }
 
 /// Adds the mark to the listed copies whose metadata was too long to include it.
@@ -232,16 +239,16 @@ fn maintain(
     if original.overridden != record.copy.overridden {
         return register(has_override);
     }
-    if !copy(original, side, record.form).has_values_of(&record.copy) {
+    if !copy(original, side, record.form).has_same_values(&record.copy) {
         return register(false);
     }
-    let is_overridden = found.may_be_overridden() && !has_state_of(found, original);
+    let is_overridden = found.may_be_overridden() && !has_same_state(found, original);
     if record.is_new && record.is_listed_by(now_ms) && is_overridden && !has_override {
         return Some(CopyStep::Inherit(found.clone()));
     }
-    let is_known = |it: &Instance| it.has_values_of(found);
+    let is_known = |it: &Instance| it.has_same_values(found);
     let is_edited = !is_known(&record.copy) && !record.accepted.as_ref().is_some_and(is_known);
-    let idle_ms = now_ms.saturating_sub(record.beat_ms);
+    let idle_ms = now_ms.saturating_sub(record.heartbeat_ms);
     match (original.healthy, found.healthy) {
         _ if is_edited && record.form != CopyForm::Unmarked && record.is_listed_by(now_ms) => {
             Some(CopyStep::Unmark(found.clone()))
@@ -249,7 +256,7 @@ fn maintain(
         (true, is_healthy) if !is_healthy || idle_ms >= HEARTBEAT_INTERVAL_MS => {
             Some(CopyStep::Heartbeat(original.clone()))
         }
-        (false, is_healthy) if is_healthy || idle_ms >= UNHEALTHY_EVERY_MS => register(false),
+        (false, is_healthy) if is_healthy || idle_ms >= UNHEALTHY_REFRESH_MS => register(false),
         _ => None,
     }
 }
@@ -270,13 +277,13 @@ pub fn record(
         let registered =
             CopyRecord::new(Phase::Live, copy(step.instance(), side, form), form, now_ms);
         let previous = Some(record.copy.clone()).filter(|_| record.phase == Phase::Live);
-        let is_first = |it: &Instance| record.is_new && has_state_of(it, &registered.copy);
+        let is_first = |it: &Instance| record.is_new && has_same_state(it, &registered.copy);
         let is_new = previous.as_ref().is_none_or(is_first);
         *record = CopyRecord { accepted: previous, is_new, ..registered };
     }
     match step {
         CopyStep::Register { .. } => {}
-        CopyStep::Heartbeat(_) => record.beat_ms = now_ms,
+        CopyStep::Heartbeat(_) => record.heartbeat_ms = now_ms,
         CopyStep::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
         CopyStep::Inherit(_) => record.is_new = false,
         CopyStep::Unmark(found) if record.phase == Phase::Live => record.accepted = Some(found),

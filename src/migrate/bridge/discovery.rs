@@ -4,16 +4,16 @@ use super::options::{BridgeOptions, Mode, SIDE_NAMES};
 use super::scanner::Scanner;
 use crate::http::HttpError;
 use crate::item::Item;
-use crate::side::{Namespace, PUBLIC, Side};
+use crate::side::{Namespace, PUBLIC, Server};
 use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// Interval of reading the namespaces and their counts.
-const COUNT_EVERY_MS: u64 = 3_000;
+const COUNT_INTERVAL_MS: u64 = 3_000;
 
 /// Interval of reading all lists, which find changes that the counts and the listener miss.
-const LIST_EVERY_MS: u64 = 300_000;
+const LIST_INTERVAL_MS: u64 = 300_000;
 
 /// The persistent instances of both servers, as the instance loop last listed them.
 #[derive(Debug, Default)]
@@ -25,7 +25,6 @@ pub struct PersistentInstances {
     pub incarnations: [Option<u64>; 2],
 }
 
-/// The result of one scan.
 #[derive(Default)]
 pub struct Changes {
     /// Items whose cached digest has changed.
@@ -38,7 +37,7 @@ pub struct Changes {
 
 /// The cached digests of both servers.
 pub struct Discovery<'a> {
-    sides: [&'a Side; 2],
+    sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     pub scanners: [Scanner<'a>; 2],
     pub instances: Arc<PersistentInstances>,
@@ -50,7 +49,7 @@ pub struct Discovery<'a> {
 }
 
 impl<'a> Discovery<'a> {
-    pub fn new(sides: [&'a Side; 2], options: &'a BridgeOptions) -> Self {
+    pub fn new(sides: [&'a Server; 2], options: &'a BridgeOptions) -> Self {
         Self {
             sides,
             options,
@@ -109,9 +108,9 @@ impl<'a> Discovery<'a> {
                 self.namespaces.extend(side.config_namespaces()?);
             }
         }
-        self.count_due_ms = now_ms + COUNT_EVERY_MS;
+        self.count_due_ms = now_ms + COUNT_INTERVAL_MS;
         if is_due {
-            self.list_due_ms = now_ms + LIST_EVERY_MS;
+            self.list_due_ms = now_ms + LIST_INTERVAL_MS;
         }
         self.failures.clear();
         for (at, scanner) in self.scanners.iter_mut().enumerate() {

@@ -5,7 +5,7 @@
 
 use super::access::instance_digest;
 use super::copies::{
-    self, CopyForm, CopyRecord, CopyStep, FORMS, MARK, OWN_KEYS, Records, is_copy,
+    self, BRIDGE_KEYS, CopyForm, CopyRecord, CopyStep, FORMS, MARK, Records, is_copy,
 };
 use super::discovery::PersistentInstances;
 use super::liveness::LivenessProbe;
@@ -16,7 +16,7 @@ use crate::item::Item;
 use crate::parallel;
 use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey, ServiceName};
-use crate::side::{Generation, Side};
+use crate::side::{ApiVersion, Server};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -40,9 +40,9 @@ pub const RETENTION_MS: u64 = 600_000;
 const RESOLVE_AFTER_MS: u64 = 10_000;
 
 /// Interval of reading the number of connections.
-const CONNECTIONS_EVERY_MS: u64 = 5_000;
+const CONNECTIONS_POLL_MS: u64 = 5_000;
 
-/// Services that a side may have.
+/// Maximum number of services per server.
 const SERVICES_MAX: usize = 50_000;
 
 /// An instance, and when its server last listed it.
@@ -57,7 +57,7 @@ type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 
 /// One server, and what its own clients have registered there.
 struct ServerState<'a> {
-    side: &'a Side,
+    side: &'a Server,
     liveness: LivenessProbe,
     /// The copies that the bridge has made here.
     records: HashMap<ServiceName, Records>,
@@ -73,9 +73,9 @@ struct ServerState<'a> {
     down_since_ms: Option<u64>,
 }
 
-/// What a round found and did.
+/// The result of one sync round.
 #[derive(Debug, Clone, Default)]
-pub struct Round {
+pub struct RoundReport {
     /// Instances that clients have registered on the old and the new server.
     pub instances: [usize; 2],
     pub services: usize,
@@ -85,7 +85,6 @@ pub struct Round {
     pub rejected: usize,
     /// Whether the old and the new server are reachable.
     pub is_up: [bool; 2],
-    /// The duration of the round.
     pub took_ms: u64,
     /// Both addresses lead to the new server.
     pub is_one_server: bool,
@@ -93,7 +92,6 @@ pub struct Round {
     pub is_finished: bool,
     /// Clients that are connected over gRPC.
     pub connections: [Option<u64>; 2],
-    /// What failed in this round.
     pub failures: Vec<String>,
     /// Copies that an operator has edited.
     pub unsynced: Vec<String>,
@@ -111,7 +109,7 @@ pub struct ServiceNames {
 
 impl ServiceNames {
     /// Lists the services again. A namespace that fails keeps its previous names.
-    pub fn refresh(&self, side: &Side, more: &[String]) -> Self {
+    pub fn refresh(&self, side: &Server, more: &[String]) -> Self {
         let failure =
             |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
         let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
@@ -141,12 +139,12 @@ impl ServiceNames {
     }
 }
 
-/// Both servers.
-pub struct Instances<'a> {
+/// Mirrors instances between both servers.
+pub struct InstanceMirror<'a> {
     servers: [ServerState<'a>; 2],
     jobs: usize,
     is_read_only: bool,
-    has_begun: bool,
+    has_adopted: bool,
     services: BTreeSet<ServiceName>,
     /// Since when both addresses lead to one server.
     one_since_ms: Option<u64>,
@@ -156,9 +154,9 @@ pub struct Instances<'a> {
 
 type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
 
-impl<'a> Instances<'a> {
-    pub fn new(sides: [&'a Side; 2], jobs: usize, is_read_only: bool, now_ms: u64) -> Self {
-        let server = |side: &'a Side| ServerState {
+impl<'a> InstanceMirror<'a> {
+    pub fn new(sides: [&'a Server; 2], jobs: usize, is_read_only: bool, now_ms: u64) -> Self {
+        let server = |side: &'a Server| ServerState {
             side,
             liveness: LivenessProbe::new(side.http.resolver().clone()),
             records: HashMap::new(),
@@ -172,7 +170,7 @@ impl<'a> Instances<'a> {
             servers: sides.map(server),
             jobs,
             is_read_only,
-            has_begun: false,
+            has_adopted: false,
             services: BTreeSet::new(),
             one_since_ms: None,
             connections_due_ms: 0,
@@ -181,14 +179,19 @@ impl<'a> Instances<'a> {
     }
 
     /// Reads both sides and makes them equal. `has_one_id`: both report the same cluster id.
-    pub fn round(&mut self, names: &[ServiceNames; 2], has_one_id: bool, now_ms: u64) -> Round {
+    pub fn round(
+        &mut self,
+        names: &[ServiceNames; 2],
+        has_one_id: bool,
+        now_ms: u64,
+    ) -> RoundReport {
         let counts_connections = now_ms >= self.connections_due_ms;
         for server in &mut self.servers {
             server.probe(now_ms);
             if counts_connections {
                 server.connections =
                     server.down_since_ms.is_none().then(|| server.side.connections()).flatten();
-                self.connections_due_ms = now_ms + CONNECTIONS_EVERY_MS;
+                self.connections_due_ms = now_ms + CONNECTIONS_POLL_MS;
             }
         }
         self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
@@ -206,7 +209,7 @@ impl<'a> Instances<'a> {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
             self.add_overrides(at, &mut lists[at]);
         }
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if !std::mem::replace(&mut self.has_adopted, true) {
             self.adopt(&lists);
         }
         if self.one_since_ms.is_some() || has_one_id || is_one_server(&lists) {
@@ -218,7 +221,7 @@ impl<'a> Instances<'a> {
         let (changes, rejected) = self.sync_copies(&lists, &[0, 1], now_ms);
         let (persistent, unsynced) =
             (Arc::new(self.persistent(&lists, now_ms)), self.edited(&lists, now_ms));
-        Round { changes, rejected, persistent, unsynced, ..self.counts() }
+        RoundReport { changes, rejected, persistent, unsynced, ..self.counts() }
     }
 
     /// Reads the overrides of the services in which an operator may have set or removed one.
@@ -269,14 +272,14 @@ impl<'a> Instances<'a> {
         for (to, from) in [(0, 1), (1, 0)] {
             for (name, list) in &lists[to] {
                 for copy in list.iter().filter(|it| is_copy(it)) {
-                    let place = copy.key();
+                    let key = copy.key();
                     let mut listed = lists[from].get(name).into_iter().flatten();
-                    let record = CopyRecord::adopted(copy, listed.find(|it| it.key() == place));
+                    let record = CopyRecord::adopted(copy, listed.find(|it| it.key() == key));
                     let records = self.servers[to].records.entry(name.clone()).or_default();
-                    records.insert(place.clone(), record);
+                    records.insert(key.clone(), record);
                     let originals = self.servers[from].originals.entry(name.clone()).or_default();
                     originals.insert(
-                        place,
+                        key,
                         ListedInstance { instance: copies::original(copy), at_ms: None },
                     );
                 }
@@ -306,35 +309,35 @@ impl<'a> Instances<'a> {
 
     /// A round after the new server has taken over the old one's address. The old server's clients
     /// register there; until then their copies stay.
-    fn drain_copies(&mut self, lists: &Lists, now_ms: u64) -> Round {
+    fn drain_copies(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
         let since_ms = *self.one_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
         if now_ms >= since_ms + REREGISTER_MS {
             originals.clear();
         }
         for (name, list) in &lists[1] {
-            let Some(waiting) = originals.get_mut(name) else { continue };
+            let Some(pending) = originals.get_mut(name) else { continue };
             for listed in list.iter().filter(|one| !is_copy(one)) {
-                waiting.remove(&listed.key());
+                pending.remove(&listed.key());
             }
-            if waiting.is_empty() {
+            if pending.is_empty() {
                 originals.remove(name);
             }
         }
         let (changes, rejected) = self.sync_copies(lists, &[1], now_ms);
-        let is_over = self.servers[0].originals.is_empty() && changes + rejected == 0;
-        Round { changes, rejected, is_one_server: true, is_finished: is_over, ..self.counts() }
+        let is_finished = self.servers[0].originals.is_empty() && changes + rejected == 0;
+        RoundReport { changes, rejected, is_one_server: true, is_finished, ..self.counts() }
     }
 
-    fn counts(&self) -> Round {
+    fn counts(&self) -> RoundReport {
         let count = |server: &ServerState<'_>| server.originals.values().map(HashMap::len).sum();
-        Round {
+        RoundReport {
             instances: [count(&self.servers[0]), count(&self.servers[1])],
             services: self.services.len(),
             is_up: self.servers.each_ref().map(|server| server.down_since_ms.is_none()),
             connections: self.servers.each_ref().map(|server| server.connections),
             failures: self.failures.clone(),
-            ..Round::default()
+            ..RoundReport::default()
         }
     }
 
@@ -383,7 +386,7 @@ impl<'a> Instances<'a> {
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn namespace_lists(&self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
-        let is_third = |at: usize| servers[at].side.generation == Generation::Third;
+        let is_third = |at: usize| servers[at].side.generation == ApiVersion::V3;
         let namespaces: BTreeSet<(usize, &str)> =
             queries.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_third(*at)).collect();
@@ -476,21 +479,21 @@ impl<'a> Instances<'a> {
         let affected = steps.iter().filter(|(.., step)| replaces(step));
         let affected: BTreeSet<_> = affected.map(|(to, name, _)| (*to, *name)).collect();
         let affected = Vec::from_iter(affected);
-        let ends = &self.servers;
+        let servers = &self.servers;
         let lists =
-            parallel::each(&affected, self.jobs, |(to, name)| ends[*to].side.instances(name));
+            parallel::each(&affected, self.jobs, |(to, name)| servers[*to].side.instances(name));
         let mut clients = HashMap::new();
         for ((to, name), list) in affected.into_iter().zip(lists) {
             let mut list = match list {
                 Ok(list) => list,
-                Err(fault) if fault.is_absent() => Vec::new(),
-                Err(fault) => {
+                Err(error) if error.is_absent() => Vec::new(),
+                Err(error) => {
                     self.failures
-                        .push(format!("service {name} on the {} server: {fault}", SIDE_NAMES[to]));
+                        .push(format!("service {name} on the {} server: {error}", SIDE_NAMES[to]));
                     continue;
                 }
             };
-            if let Some(records) = ends[to].records.get(name) {
+            if let Some(records) = servers[to].records.get(name) {
                 copies::mark_unmarked(&mut list, records, SIDE_NAMES[to], now_ms);
             }
             clients.insert((to, name), copies::client_addresses(&list));
@@ -504,7 +507,7 @@ impl<'a> Instances<'a> {
 
 /// Sends a step. Returns the form of the copy if one was registered.
 fn execute(
-    [origin, side]: [&Side; 2],
+    [origin, side]: [&Server; 2],
     side_name: &str,
     name: &ServiceName,
     step: &CopyStep,
@@ -537,7 +540,7 @@ fn execute(
             origin.set_override(name, copy, Override::from_instance(copy)).map(|()| None)
         }
         CopyStep::Unmark(copy) => {
-            side.remove_override_keys(name, &copy.key(), &OWN_KEYS).map(|()| None)
+            side.remove_override_keys(name, &copy.key(), &BRIDGE_KEYS).map(|()| None)
         }
     }
 }
@@ -558,9 +561,9 @@ impl ServerState<'_> {
     }
 
     /// Whether the server is up, and has not listed the original of an adopted copy.
-    fn awaits(&self, name: &ServiceName, place: &InstanceKey) -> bool {
-        let seen = self.originals.get(name).and_then(|known| known.get(place));
-        !self.has_been_down && seen.is_some_and(|it| it.at_ms.is_none())
+    fn awaits(&self, name: &ServiceName, key: &InstanceKey) -> bool {
+        let listed = self.originals.get(name).and_then(|originals| originals.get(key));
+        !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())
     }
 
     fn mark_down(&mut self, now_ms: u64) {
@@ -597,11 +600,11 @@ impl ServerState<'_> {
             // A server that restarted during this round may have responded with the empty lists of
             // its next run.
             if self.down_since_ms.is_none() {
-                let held_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_MS };
-                let is_over = now_ms >= self.since_ms + held_ms;
+                let grace_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_MS };
+                let is_over = now_ms >= self.since_ms + grace_ms;
                 originals.retain(|address, seen| {
-                    let may_come_back = !is_over && seen.at_ms < Some(self.since_ms);
-                    may_come_back || addresses.contains(address)
+                    let may_return = !is_over && seen.at_ms < Some(self.since_ms);
+                    may_return || addresses.contains(address)
                 });
             }
             let seen = |one: &&Instance| {

@@ -93,9 +93,6 @@ pub struct Journal<'a> {
 
 impl<'a> Journal<'a> {
     /// Reads the file. A partial last line, which a crash leaves, was never committed.
-    ///
-    /// # Errors
-    /// The file is unreadable, or has an invalid record.
     pub fn open(directory: &'a StateDirectory) -> Result<Self, StateError> {
         let path = directory.0.join(FILE);
         let bytes = match fs::read(&path) {
@@ -154,7 +151,7 @@ impl<'a> Journal<'a> {
     }
 }
 
-fn encode(into: &mut Vec<u8>, item: &Item, entry: &Entry) {
-    serde_json::to_writer(&mut *into, &(item, entry)).expect("a record has no map keys");
-    into.push(b'\n');
+fn encode(out: &mut Vec<u8>, item: &Item, entry: &Entry) {
+    serde_json::to_writer(&mut *out, &(item, entry)).expect("a record has no map keys");
+    out.push(b'\n');
 }

@@ -8,15 +8,12 @@ use super::journal::Digest;
 use super::options::index;
 use crate::configs::Name;
 use crate::http::HttpError;
-use crate::side::Side;
+use crate::side::Server;
 use nacre_reconcile::{Baseline, Conflict, Decision, Observation, Replica, decide};
 
 /// The conflict that forbids the write which [`decide`] allows, if there is one.
-///
-/// # Errors
-/// A request fails.
 pub fn check(
-    sides: [&Side; 2],
+    sides: [&Server; 2],
     name: &Name,
     baseline: &Baseline<Digest>,
     observed: &Observation<Digest>,
@@ -33,7 +30,7 @@ pub fn check(
     let has_held = |side: Replica, digest: Digest| {
         let since = settled.revision(side);
         match observed.version(side).revision > since {
-            true => sides[index(side)].has_held(name, digest.content, since.unwrap_or(0)),
+            true => sides[index(side)].had_content(name, digest.content, since.unwrap_or(0)),
             false => Ok(false),
         }
     };

@@ -9,40 +9,40 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Age at which a connection is replaced. Servers close one that is idle for 10 s or longer.
-const REPLACED_AFTER_MS: u64 = 4_000;
+const CONNECTION_AGE_MAX_MS: u64 = 4_000;
 
 /// The connection to one server.
 pub struct LivenessProbe {
     resolver: PinnedResolver,
-    open: Option<TcpStream>,
+    stream: Option<TcpStream>,
     opened_ms: u64,
 }
 
 impl LivenessProbe {
     pub fn new(resolver: PinnedResolver) -> Self {
-        Self { resolver, open: None, opened_ms: 0 }
+        Self { resolver, stream: None, opened_ms: 0 }
     }
 
     /// Whether the server has been up continuously since the last call. The first call only
     /// connects.
     pub fn stayed_up(&mut self, now_ms: u64) -> bool {
-        let is_first = self.open.is_none() && self.opened_ms == 0;
-        let is_old = now_ms >= self.opened_ms + REPLACED_AFTER_MS;
+        let is_first = self.stream.is_none() && self.opened_ms == 0;
+        let is_old = now_ms >= self.opened_ms + CONNECTION_AGE_MAX_MS;
         // The next connection is opened before the last check of this one, so that no restart is
         // missed.
-        let next = match self.open.is_none() || is_old {
+        let next = match self.stream.is_none() || is_old {
             true => Some(self.connect()),
             false => None,
         };
-        let has_stayed = is_first || self.open.as_ref().is_some_and(is_open);
+        let has_stayed = is_first || self.stream.as_ref().is_some_and(is_open);
         if !has_stayed {
-            self.open = None;
+            self.stream = None;
         }
         if let Some(next) = next {
-            self.open = next.ok();
+            self.stream = next.ok();
             self.opened_ms = now_ms.max(1);
         }
-        has_stayed && self.open.is_some()
+        has_stayed && self.stream.is_some()
     }
 
     fn connect(&self) -> io::Result<TcpStream> {
@@ -87,6 +87,9 @@ mod tests {
         }
         assert!(!alive.stayed_up(300), "the new connection is made now");
         assert!(alive.stayed_up(400), "and from then on all is well");
-        assert!(alive.stayed_up(400 + REPLACED_AFTER_MS), "a new connection replaces an old one");
+        assert!(
+            alive.stayed_up(400 + CONNECTION_AGE_MAX_MS),
+            "a new connection replaces an old one"
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! What the bridge may write.
 
 use crate::http::HttpError;
-use crate::side::Side;
+use crate::side::Server;
 use nacre_reconcile::Replica;
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +39,6 @@ impl Mode {
     }
 }
 
-/// The options of a run.
 #[derive(Debug, Clone)]
 pub struct BridgeOptions {
     pub mode: Mode,
@@ -56,16 +55,13 @@ pub struct BridgeOptions {
 
 /// Whether both servers appear to use one database: the new one has an external database, and the
 /// same configs have the same row ids on both, or neither has any.
-///
-/// # Errors
-/// A server is unreachable.
-pub fn share_a_database(old: &Side, new: &Side) -> Result<bool, HttpError> {
+pub fn share_a_database(old: &Server, new: &Server) -> Result<bool, HttpError> {
     if !new.has_database {
         return Ok(false);
     }
     let (mut equal, mut different, mut is_empty) = (0, 0, true);
     for namespace in old.namespaces()? {
-        let sample = |side: &Side| match side.config_page(&namespace.id, 1, SAMPLE_ROWS) {
+        let sample = |side: &Server| match side.config_page(&namespace.id, 1, SAMPLE_ROWS) {
             Err(error) if error.is_retryable() => Err(error),
             page => Ok(page.unwrap_or_default()),
         };

@@ -14,7 +14,7 @@ use crate::ai_storage::is_unavailable;
 use crate::configs::Name;
 use crate::http::HttpError;
 use crate::item::Item;
-use crate::side::Side;
+use crate::side::Server;
 use crate::state::{ImportedItems, StateDirectory, StateError, write_record};
 use nacre_reconcile::Replica;
 use nacre_shards::config::class::AI_RECORD_GROUP;
@@ -29,7 +29,7 @@ use std::io::{self, Write as _};
 const BASELINES: &str = "ai-resources.json";
 
 /// Interval of listing the records, and of repeating what has failed.
-const POLL_EVERY_MS: u64 = 3_000;
+const POLL_INTERVAL_MS: u64 = 3_000;
 
 /// The window of [`BridgeOptions::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
@@ -50,7 +50,6 @@ enum Problem {
     Unmet(String),
 }
 
-/// The state of one namespace.
 #[derive(Default)]
 struct Namespace {
     /// A digest of the records of both servers, or why they cannot be listed.
@@ -68,8 +67,8 @@ impl Namespace {
     }
 }
 
-pub struct Resources<'a> {
-    sides: [&'a Side; 2],
+pub struct ResourceReconciler<'a> {
+    sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     directory: &'a StateDirectory,
     baselines: Baselines,
@@ -77,7 +76,7 @@ pub struct Resources<'a> {
     /// The configs in the registry's groups that an import has seen on each server.
     imported: [BTreeSet<Name>; 2],
     namespaces: BTreeMap<String, Namespace>,
-    /// Read by [`Resources::scan`] for [`Resources::reconcile`].
+    /// Read by [`Self::scan`] for [`Self::reconcile`].
     snapshots: Vec<(String, Snapshot<'a>)>,
     requests: HashMap<String, Replica>,
     deleted_ms: VecDeque<u64>,
@@ -87,11 +86,9 @@ pub struct Resources<'a> {
     removed: [u64; 2],
 }
 
-impl<'a> Resources<'a> {
-    /// # Errors
-    /// The baselines are unreadable or damaged.
+impl<'a> ResourceReconciler<'a> {
     pub fn open(
-        sides: [&'a Side; 2],
+        sides: [&'a Server; 2],
         options: &'a BridgeOptions,
         directory: &'a StateDirectory,
     ) -> Result<Self, StateError> {
@@ -121,7 +118,7 @@ impl<'a> Resources<'a> {
             .filter_map(|it| if let Problem::Conflict(it) = it { Some(it) } else { None })
     }
 
-    /// Adds the state of the resources.
+    /// Adds the resources' counters and problems to the report.
     pub fn report(&self, report: &mut StoredReport) {
         for at in 0..2 {
             report.copied[at] += self.copied[at];
@@ -165,7 +162,7 @@ impl<'a> Resources<'a> {
         let is_unlisted = |it: &Namespace| it.is_due && it.records.is_none();
         let is_poll_due = now_ms >= self.poll_due_ms || self.namespaces.values().any(is_unlisted);
         if is_poll_due && self.options.mode != Mode::InstancesOnly {
-            self.poll_due_ms = now_ms + POLL_EVERY_MS;
+            self.poll_due_ms = now_ms + POLL_INTERVAL_MS;
             discovery.namespaces.iter().for_each(|id| self.poll(id));
         }
         for (id, namespace) in self.namespaces.iter_mut().filter(|(_, it)| it.is_due) {
@@ -223,9 +220,6 @@ impl<'a> Resources<'a> {
     }
 
     /// Reconciles what the last scan has read, and the conflicts that users have resolved.
-    ///
-    /// # Errors
-    /// The state directory cannot be written.
     pub fn reconcile(
         &mut self,
         requests: &HashMap<String, Replica>,
@@ -258,7 +252,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Whether work is already pending for the next scan.
-    pub fn is_waiting(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         self.namespaces.values().any(|namespace| namespace.is_due)
     }
 
@@ -369,7 +363,7 @@ impl<'a> Resources<'a> {
             let is_unmet = !is_allowed && (!parts[to].is_empty() || self.options.overwrite);
             return Ok(Some(if is_unmet { Problem::Unmet(line) } else { Problem::Skipped(line) }));
         }
-        if let Some(reason) = snapshot.omission(to, id) {
+        if let Some(reason) = snapshot.omission_reason(to, id) {
             return Err(HttpError::rejected(format!(
                 "not replaced on the {} server: {reason}",
                 SIDE_NAMES[to]
@@ -391,10 +385,10 @@ impl<'a> Resources<'a> {
 
     /// Reports a resource that the other server cannot hold.
     fn omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
-        let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission(at, id)?)))?;
+        let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission_reason(at, id)?)))?;
         let line = format!("{}: {reason}", snapshot.title(id));
         // After an import from Nacos 3.3, both servers have the private resource.
-        let is_missing = snapshot.omission(1 - from, id).is_none();
+        let is_missing = snapshot.omission_reason(1 - from, id).is_none();
         let is_unmet = is_missing && self.options.mode.writes_to(REPLICAS[1 - from]);
         Some(if is_unmet { Problem::Unmet(line) } else { Problem::Skipped(line) })
     }

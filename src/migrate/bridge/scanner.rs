@@ -7,31 +7,31 @@
 use crate::configs::{Listing, Name};
 use crate::http::{HttpError, Method};
 use crate::parallel;
-use crate::side::{PUBLIC, Side};
+use crate::side::{PUBLIC, Server};
 use nacre_proto::long_poll::{FIELD_SEPARATOR, RECORD_SEPARATOR};
 use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Configs of one listening request, as the SDKs send them.
-const LISTENED_MAX: usize = 3_000;
+const LISTEN_BATCH_MAX: usize = 3_000;
 
 /// Configs of one namespace: some 200 bytes of memory each.
 const CONFIGS_MAX: u64 = 1_000_000;
 
 /// The md5 of each config of one server, by namespace.
 pub struct Scanner<'a> {
-    side: &'a Side,
+    side: &'a Server,
     cache: BTreeMap<String, HashMap<Name, Md5>>,
     /// Namespaces in which the listening request fails, as all do on Nacos 3.2. They are listed.
     polled: BTreeSet<String>,
 }
 
 impl<'a> Scanner<'a> {
-    pub fn new(side: &'a Side) -> Self {
+    pub fn new(side: &'a Server) -> Self {
         Self { side, cache: BTreeMap::new(), polled: BTreeSet::new() }
     }
 
-    pub fn configs(&self) -> usize {
+    pub fn config_count(&self) -> usize {
         self.cache.values().map(HashMap::len).sum()
     }
 
@@ -77,15 +77,18 @@ impl<'a> Scanner<'a> {
     /// The known configs whose md5 differs now.
     pub fn changed(&mut self, jobs: usize) -> Vec<Name> {
         let listened = self.cache.iter().filter(|(id, _)| !self.polled.contains(*id));
-        let known: Vec<Vec<_>> = listened.map(|(_, cache)| cache.iter().collect()).collect();
-        let parts: Vec<_> = known.iter().flat_map(|known| known.chunks(LISTENED_MAX)).collect();
+        let cached: Vec<Vec<_>> = listened.map(|(_, cache)| cache.iter().collect()).collect();
+        let batches: Vec<_> =
+            cached.iter().flat_map(|cached| cached.chunks(LISTEN_BATCH_MAX)).collect();
         let side = self.side;
         let mut changed = Vec::new();
-        for (part, names) in parts.iter().zip(parallel::each(&parts, jobs, |it| listen(side, it))) {
+        for (batch, names) in
+            batches.iter().zip(parallel::each(&batches, jobs, |it| listen(side, it)))
+        {
             match names {
                 Ok(names) => changed.extend(names),
                 // The list replaces the request, and reports the error if it has the same cause.
-                Err(_) => self.polled.extend([part[0].0.namespace.clone()]),
+                Err(_) => self.polled.extend([batch[0].0.namespace.clone()]),
             }
         }
         changed
@@ -93,9 +96,9 @@ impl<'a> Scanner<'a> {
 }
 
 /// Sends a listening request that returns immediately.
-fn listen(side: &Side, known: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpError> {
+fn listen(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpError> {
     let mut request = String::new();
-    for (Name { namespace, group, data_id }, md5) in known {
+    for (Name { namespace, group, data_id }, md5) in cached {
         request.push_str(&format!(
             "{data_id}{FIELD_SEPARATOR}{group}{FIELD_SEPARATOR}{}",
             md5.to_hex()

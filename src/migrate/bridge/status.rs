@@ -1,20 +1,20 @@
 //! The state of a bridge as a log line, as JSON and as Prometheus metrics.
 
-use super::instances::Round;
+use super::instances::RoundReport;
 use super::options::{Mode, SIDE_NAMES};
 use super::stored::StoredReport;
-use crate::side::Side;
+use crate::side::Server;
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-/// Conflicts, failures and skipped changes that the JSON names; it counts all.
+/// Maximum conflicts, failures and skipped changes listed in the JSON; the counts include all.
 const LISTED_MAX: usize = 100;
 
 /// The latest results of both loops.
 pub struct Status<'a> {
-    pub sides: [&'a Side; 2],
+    pub sides: [&'a Server; 2],
     pub mode: Mode,
-    pub round: &'a Round,
+    pub round: &'a RoundReport,
     pub stored: &'a StoredReport,
     pub lag_ms: u64,
     pub resolve_command: &'a str,
@@ -37,9 +37,9 @@ impl Status<'_> {
                 .to_owned();
         }
         let side = |at: usize| {
-            let answers = if round.is_up[at] { "" } else { " UNREACHABLE," };
+            let health = if round.is_up[at] { "" } else { " UNREACHABLE," };
             let clients = round.connections[at].map_or("?".to_owned(), |count| count.to_string());
-            format!("{answers} {clients} connections, {} instances", round.instances[at])
+            format!("{health} {clients} connections, {} instances", round.instances[at])
         };
         let mut line = format!(
             "old:{}; new:{}; {} services, {} differ; {} configs, {} differ; lag {lag_ms} ms",

@@ -9,18 +9,18 @@ use super::conflicts::{self, Conflict, ConflictList};
 use super::discovery::{Discovery, PersistentInstances};
 use super::journal::{Digest, Entry, Journal};
 use super::options::{BridgeOptions, Mode, REPLICAS, SIDE_NAMES, index};
-use super::resources::Resources;
+use super::resources::ResourceReconciler;
 use super::sweep::Sweep;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::parallel;
 use crate::services::ServiceName;
-use crate::side::{Namespace, Side};
+use crate::side::{Namespace, Server};
 use crate::state::{StateDirectory, StateError, write_record};
 use nacre_reconcile::instance::Registrations;
 use nacre_reconcile::{Baseline, ClusterId, Replica};
-use observed::{Observed, Write};
-use plan::{Authority, Evidence, Plan};
+use observed::{Observed, PlannedWrite};
+use plan::{Evidence, Plan, WriteReason};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::fmt;
@@ -30,7 +30,7 @@ use std::sync::Arc;
 /// Items that are read, and held in memory, at a time.
 const BATCH_ITEMS: usize = 64;
 
-const SCAN_EVERY_MS: u64 = 900;
+const SCAN_INTERVAL_MS: u64 = 900;
 
 /// Bounds of the backoff between two reads of an item that is not in sync.
 const RETRY_MS_MIN: u64 = 900;
@@ -39,8 +39,8 @@ const RETRY_MS_MAX: u64 = 60_000;
 /// The window of [`BridgeOptions::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
 
-/// The deletions that wait for confirmation. A restart must not release them.
-const PAUSED: &str = "paused.json";
+/// The file of the deletions that await confirmation. A restart must not release them.
+const PAUSED_FILE: &str = "paused.json";
 
 /// Why a round could not finish. The next round continues it.
 #[derive(Debug)]
@@ -111,19 +111,19 @@ enum Cause {
 struct Problem {
     cause: Cause,
     /// The [`conflicts::id`] of the last observation, and when that was first made.
-    seen: Option<(String, u64)>,
+    first_seen: Option<(String, u64)>,
     delay_ms: u64,
     due_ms: u64,
 }
 
-/// The reconciler of both servers.
+/// Reconciles the configs and persistent instances of both servers.
 pub struct StoredReconciler<'a> {
-    sides: [&'a Side; 2],
+    sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     directory: &'a StateDirectory,
     journal: Journal<'a>,
     discovery: Discovery<'a>,
-    resources: Resources<'a>,
+    resources: ResourceReconciler<'a>,
     /// The cluster ids that the caches belong to; `None` before the first scan.
     clusters: Option<[Option<ClusterId>; 2]>,
     /// Namespaces and persistent instances that an import has copied.
@@ -132,7 +132,7 @@ pub struct StoredReconciler<'a> {
     queues: [BTreeSet<Item>; 2],
     sweep: Sweep,
     /// Services and clusters whose settings differ.
-    other_settings: BTreeSet<(ServiceName, String)>,
+    settings_mismatches: BTreeSet<(ServiceName, String)>,
     problems: BTreeMap<Item, Problem>,
     /// Persistent instances that matched their baseline on each server since it last started.
     watched: [HashSet<Item>; 2],
@@ -146,26 +146,24 @@ pub struct StoredReconciler<'a> {
 }
 
 impl<'a> StoredReconciler<'a> {
-    /// # Errors
-    /// The state directory is unreadable or damaged.
     pub fn open(
-        sides: [&'a Side; 2],
+        sides: [&'a Server; 2],
         options: &'a BridgeOptions,
         directory: &'a StateDirectory,
     ) -> Result<Self, StateError> {
-        let paused: BTreeSet<Item> = directory.load(PAUSED)?.unwrap_or_default();
+        let paused: BTreeSet<Item> = directory.load(PAUSED_FILE)?.unwrap_or_default();
         Ok(Self {
             sides,
             options,
             directory,
             journal: Journal::open(directory)?,
             discovery: Discovery::new(sides, options),
-            resources: Resources::open(sides, options, directory)?,
+            resources: ResourceReconciler::open(sides, options, directory)?,
             clusters: None,
             imported: BTreeSet::new(),
             queues: Default::default(),
             sweep: Sweep::default(),
-            other_settings: BTreeSet::new(),
+            settings_mismatches: BTreeSet::new(),
             problems: BTreeMap::new(),
             watched: Default::default(),
             saved: (None, paused.clone()),
@@ -178,9 +176,6 @@ impl<'a> StoredReconciler<'a> {
     }
 
     /// Scans both servers if that is due, and reconciles one batch of items.
-    ///
-    /// # Errors
-    /// A server is unreachable, or the state cannot be written.
     pub fn round(
         &mut self,
         instances: Arc<PersistentInstances>,
@@ -194,7 +189,7 @@ impl<'a> StoredReconciler<'a> {
         let mut batch = BTreeSet::new();
         if now_ms >= self.scan_due_ms || self.clusters != Some(clusters) {
             self.scan(clusters, instances, now_ms)?;
-            self.scan_due_ms = now_ms + SCAN_EVERY_MS;
+            self.scan_due_ms = now_ms + SCAN_INTERVAL_MS;
             let swept = self.sweep.next(&self.journal, self.options.mode != Mode::InstancesOnly);
             batch.extend(swept.into_iter().filter(|item| !self.problems.contains_key(item)));
         }
@@ -205,14 +200,13 @@ impl<'a> StoredReconciler<'a> {
         Ok(self.save()?)
     }
 
-    /// Whether items are queued.
-    pub fn has_more(&self) -> bool {
+    pub fn has_queued(&self) -> bool {
         !self.report.is_one_server && self.queues.iter().any(|queue| !queue.is_empty())
     }
 
     /// Whether an item needs a second observation, or a user's request is still pending.
-    pub fn is_waiting(&self) -> bool {
-        self.resources.is_waiting()
+    pub fn has_pending(&self) -> bool {
+        self.resources.has_pending()
             || self.problems.values().any(|problem| match &problem.cause {
                 Cause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
                 Cause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
@@ -222,13 +216,13 @@ impl<'a> StoredReconciler<'a> {
 
     pub fn report(&self) -> StoredReport {
         let mut report = self.report.clone();
-        report.configs = self.discovery.scanners[1].configs();
+        report.configs = self.discovery.scanners[1].config_count();
         let queued = self.queues[0].iter().filter(|item| !self.problems.contains_key(item));
         report.differing = queued.count() + self.problems.len();
         report.unrecorded = self.queues[1].len();
         report.paused_deletions = self.paused.len();
         report.failures.extend(self.discovery.failures.values().cloned());
-        report.unsynced.extend(self.other_settings.iter().map(|(name, cluster)| {
+        report.unsynced.extend(self.settings_mismatches.iter().map(|(name, cluster)| {
             let text = format!("settings of service {name} or its cluster {cluster}");
             nacre_runtime::escape::line(&text).to_string()
         }));
@@ -301,7 +295,7 @@ impl<'a> StoredReconciler<'a> {
             self.imported =
                 items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
         }
-        self.notice_restarts(instances.incarnations);
+        self.detect_restarts(instances.incarnations);
         let mut changes = self.discovery.scan(instances.clone(), now_ms)?;
         self.clusters = Some(clusters);
         if is_new {
@@ -338,7 +332,7 @@ impl<'a> StoredReconciler<'a> {
 
     /// A server that has restarted may have been restored, so its instances are read again. That
     /// includes deleted ones, which no list has.
-    fn notice_restarts(&mut self, incarnations: [Option<u64>; 2]) {
+    fn detect_restarts(&mut self, incarnations: [Option<u64>; 2]) {
         for (at, incarnation) in incarnations.into_iter().enumerate() {
             if incarnation != self.discovery.instances.incarnations[at] {
                 self.watched[at].clear();
@@ -352,7 +346,9 @@ impl<'a> StoredReconciler<'a> {
         let before = std::mem::replace(&mut self.requests, conflicts::requests(self.directory)?);
         for (item, problem) in &self.problems {
             let is_new = |id: &String| self.requests.get(id) != before.get(id);
-            if now_ms >= problem.due_ms || problem.seen.as_ref().is_some_and(|(id, _)| is_new(id)) {
+            if now_ms >= problem.due_ms
+                || problem.first_seen.as_ref().is_some_and(|(id, _)| is_new(id))
+            {
                 self.queues[0].insert(item.clone());
             }
         }
@@ -434,10 +430,10 @@ impl<'a> StoredReconciler<'a> {
         self.write(writes, now_ms)
     }
 
-    fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<Write> {
+    fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<PlannedWrite> {
         self.update_caches(&observed);
         let Observed { item, id, readings, seen, lineage_conflict, .. } = &observed;
-        let first_seen = self.problems.get(item).and_then(|problem| problem.seen.as_ref());
+        let first_seen = self.problems.get(item).and_then(|problem| problem.first_seen.as_ref());
         let evidence = Evidence {
             entry: self.journal.get(item),
             old_cluster: self.old_cluster(),
@@ -460,7 +456,7 @@ impl<'a> StoredReconciler<'a> {
                 return None;
             }
             Plan::Write { target, authority } => {
-                let write = Write { observed, target, authority };
+                let write = PlannedWrite { observed, target, authority };
                 if self.options.mode.writes_to(target) {
                     return Some(write);
                 }
@@ -482,7 +478,7 @@ impl<'a> StoredReconciler<'a> {
             let is_baseline =
                 |it: &Baseline<_>| it.pending.is_none() && it.digest == reading.version.digest;
             if baseline.as_ref().is_some_and(is_baseline) {
-                self.watch(at, item);
+                self.mark_watched(at, item);
             }
         }
         if let Some(baseline) = baseline {
@@ -490,15 +486,15 @@ impl<'a> StoredReconciler<'a> {
         }
         if let Item::Instance(name, (.., cluster)) = item {
             let key = (name.clone(), cluster.clone());
-            match observed.has_other_settings {
-                true => self.other_settings.insert(key),
-                false => self.other_settings.remove(&key),
+            match observed.settings_differ {
+                true => self.settings_mismatches.insert(key),
+                false => self.settings_mismatches.remove(&key),
             };
         }
     }
 
     /// Notes that an item equals its baseline on one server.
-    fn watch(&mut self, at: usize, item: &Item) {
+    fn mark_watched(&mut self, at: usize, item: &Item) {
         if matches!(item, Item::Instance(..)) && self.discovery.instances.incarnations[at].is_some()
         {
             self.watched[at].insert(item.clone());
@@ -514,11 +510,11 @@ impl<'a> StoredReconciler<'a> {
     fn mark_in_sync(&mut self, item: &Item) {
         self.problems.remove(item);
         self.paused.remove(item);
-        self.watch(0, item);
-        self.watch(1, item);
+        self.mark_watched(0, item);
+        self.mark_watched(1, item);
     }
 
-    fn skip(&mut self, write: &Write, now_ms: u64) {
+    fn skip(&mut self, write: &PlannedWrite, now_ms: u64) {
         let Observed { item, id, .. } = &write.observed;
         self.paused.remove(item);
         // An item that only the target of a one-way mode has is not a difference, unless
@@ -532,38 +528,38 @@ impl<'a> StoredReconciler<'a> {
     /// Records why an item is not in sync, and when to read it again.
     fn postpone(&mut self, item: &Item, cause: Cause, id: Option<&String>, now_ms: u64) {
         let before = self.problems.remove(item);
-        let (mut seen, mut delay_ms) = before.map_or((None, 0), |it| (it.seen, it.delay_ms));
+        let (mut seen, mut delay_ms) = before.map_or((None, 0), |it| (it.first_seen, it.delay_ms));
         if id.is_some_and(|id| seen.as_ref().is_none_or(|(last, _)| last != id)) {
             (seen, delay_ms) = (id.map(|id| (id.clone(), now_ms)), 0);
         }
         delay_ms = (2 * delay_ms).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
-        let problem = Problem { cause, seen, delay_ms, due_ms: now_ms + delay_ms };
+        let problem = Problem { cause, first_seen: seen, delay_ms, due_ms: now_ms + delay_ms };
         self.problems.insert(item.clone(), problem);
     }
 
     /// Turns unconfirmed deletions into conflicts if there are too many, or others wait already.
-    fn pause_mass_deletion(&mut self, writes: &mut Vec<Write>, now_ms: u64) {
+    fn pause_mass_deletion(&mut self, writes: &mut Vec<PlannedWrite>, now_ms: u64) {
         self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
         let is_counted =
-            |write: &Write| write.is_deletion() && write.authority != Authority::Request;
+            |write: &PlannedWrite| write.is_deletion() && write.authority != WriteReason::Request;
         let count = writes.iter().filter(|write| is_counted(write)).count();
         if self.paused.is_empty() && self.deleted_ms.len() + count <= self.options.deletions_max {
             self.deleted_ms.extend(std::iter::repeat_n(now_ms, count));
             return;
         }
-        for Write { observed, .. } in writes.extract_if(.., |write| is_counted(write)) {
+        for PlannedWrite { observed, .. } in writes.extract_if(.., |write| is_counted(write)) {
             let cause = observed.conflict(plan::MASS_DELETION.to_owned());
             self.postpone(&observed.item, cause, Some(&observed.id), now_ms);
             self.paused.insert(observed.item);
         }
     }
 
-    fn write(&mut self, writes: Vec<Write>, now_ms: u64) -> Result<(), RoundError> {
+    fn write(&mut self, writes: Vec<PlannedWrite>, now_ms: u64) -> Result<(), RoundError> {
         if writes.is_empty() {
             return Ok(());
         }
         let mut records = String::new();
-        for write @ Write { observed, target, .. } in &writes {
+        for write @ PlannedWrite { observed, target, .. } in &writes {
             let Observed { item, id, readings, seen, .. } = observed;
             // Until the write is done the item must stay due, also if the state cannot be saved.
             self.postpone(item, Cause::Unconfirmed, Some(id), now_ms);
@@ -578,7 +574,7 @@ impl<'a> StoredReconciler<'a> {
         let sides = self.sides;
         let results = parallel::each(&writes, self.options.jobs, |write| {
             let (Observed { item, readings, .. }, to) = (&write.observed, index(write.target));
-            access::write(sides, to, item, readings, write.authority != Authority::Baseline)?;
+            access::write(sides, to, item, readings, write.authority != WriteReason::Baseline)?;
             Ok::<_, HttpError>(access::read(sides, to, item).ok())
         });
         for (write, result) in writes.iter().zip(results) {
@@ -595,7 +591,7 @@ impl<'a> StoredReconciler<'a> {
     }
 
     /// Records an acknowledged write.
-    fn record_write(&mut self, write: &Write, read_back: Option<&ItemState>) {
+    fn record_write(&mut self, write: &PlannedWrite, read_back: Option<&ItemState>) {
         let (Observed { item, seen, readings, .. }, at) = (&write.observed, index(write.target));
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{item}: {}", write.describe());
@@ -636,7 +632,7 @@ impl<'a> StoredReconciler<'a> {
         }
         self.journal.commit()?;
         if self.saved.1 != self.paused {
-            self.directory.save(PAUSED, &self.paused)?;
+            self.directory.save(PAUSED_FILE, &self.paused)?;
             self.saved.1.clone_from(&self.paused);
         }
         if !self.queues[0].is_empty() && self.saved.0.is_none() {
@@ -647,8 +643,9 @@ impl<'a> StoredReconciler<'a> {
             list.save(self.directory)?;
             self.saved.0 = Some(list);
         }
-        let open = self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped { .. }));
-        let ids = open.filter_map(|it| Some(&it.seen.as_ref()?.0));
+        let unresolved =
+            self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped { .. }));
+        let ids = unresolved.filter_map(|it| Some(&it.first_seen.as_ref()?.0));
         let ids: HashSet<_> = ids.chain(self.resources.conflicts().map(|it| &it.id)).collect();
         for (id, keep) in self.requests.extract_if(|id, _| !ids.contains(id)) {
             conflicts::remove_request(self.directory, &id, keep)?;

@@ -1,4 +1,4 @@
-//! Reads all items again in turn. No list or listener shows a change of a config's attributes or of
+//! Rereads all items round-robin. No list or listener shows a change of a config's attributes or of
 //! a service's settings, or a registration with equal content.
 
 use super::journal::Journal;
@@ -16,11 +16,11 @@ impl Sweep {
     /// The next items that exist and have a baseline.
     pub fn next(&mut self, journal: &Journal<'_>, with_configs: bool) -> Vec<Item> {
         let mut next = Vec::new();
-        for (remaining, is_of_configs) in self.0.iter_mut().zip([true, false]) {
+        for (remaining, is_config_list) in self.0.iter_mut().zip([true, false]) {
             let is_swept = |item: &&Item| match item {
                 // A baseline from an older release may name a part of an AI resource.
-                Item::Config(name) => is_of_configs && with_configs && !may_be_part(name),
-                item => !is_of_configs && matches!(item, Item::Instance(..)),
+                Item::Config(name) => is_config_list && with_configs && !may_be_part(name),
+                item => !is_config_list && matches!(item, Item::Instance(..)),
             };
             let exists =
                 |it: &&Item| journal.get(it).is_some_and(|it| it.baseline.digest.is_some());

@@ -3,7 +3,7 @@
 
 use super::object;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
-use nacre_shards::auth::{Kind, Resource};
+use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
 use nacre_shards::durable::command::{Command, Scope};
 use nacre_shards::durable::identity::change::IdentityChange;
@@ -24,8 +24,8 @@ pub struct Change {
 }
 
 impl Change {
-    /// None for housekeeping, which changes nothing that a user has written. A batch has one of its
-    /// own, and one for each write.
+    /// Empty for housekeeping, which changes no user data. A batch yields one change for itself and
+    /// one for each write.
     pub fn from_command(command: &[u8]) -> Vec<Self> {
         let all = match Command::decode(command) {
             Ok(command @ Command::Batch(batch)) => {
@@ -106,12 +106,14 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {
             let user = if user.is_empty() { "*" } else { user };
             role("role.revoke", name, format!("user={user}"))
         }
-        IdentityChange::AddPermission { role: name, resource, action: rights } => {
-            role("permission.grant", name, format!("action={} resource={resource}", rights.text()))
+        IdentityChange::AddPermission { role: name, resource, action: actions } => {
+            role("permission.grant", name, format!("action={} resource={resource}", actions.text()))
         }
-        IdentityChange::RemovePermission { role: name, resource, rights } => {
-            role("permission.revoke", name, format!("action={} resource={resource}", rights.text()))
-        }
+        IdentityChange::RemovePermission { role: name, resource, action: actions } => role(
+            "permission.revoke",
+            name,
+            format!("action={} resource={resource}", actions.text()),
+        ),
         IdentityChange::OfferKey { .. } => return None,
     })
 }
@@ -139,27 +141,28 @@ fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
         NamingChange::SetCluster { service, cluster } => {
             ("cluster.update", service, format!("cluster={}", cluster.name))
         }
-        NamingChange::Edit { service, edit, instances: places } => {
+        NamingChange::Edit { service, edit, instances: refs } => {
             let enabled = edit.enabled.map(|enabled| format!("enabled={enabled} "));
             let weight = edit.weight_bits.map(|bits| format!("weight={} ", f64::from_bits(bits)));
-            let parts = [enabled, weight, Some(instances(places))];
+            let parts = [enabled, weight, Some(format_instances(refs))];
             ("instance.update", service, parts.into_iter().flatten().collect())
         }
-        NamingChange::RemoveOverrides { service, instances: places } => {
-            ("instance.reset", service, instances(places))
+        NamingChange::RemoveOverrides { service, instances: refs } => {
+            ("instance.reset", service, format_instances(refs))
         }
     };
     let ServiceRef { namespace, group, service: name } = service;
-    let resource = Resource::Item { namespace, group, kind: Kind::Naming, name };
+    let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
     Some((operation, object(&resource), detail))
 }
 
-fn instances(places: InstanceRefs<'_>) -> String {
-    let listed = places.iter().take(INSTANCES_MAX);
-    let listed: Vec<_> = listed.map(|place| format!("{}:{}", place.ip, place.port)).collect();
-    format!("count={} instances={}", places.iter().count(), listed.join(","))
+fn format_instances(refs: InstanceRefs<'_>) -> String {
+    let listed = refs.iter().take(INSTANCES_MAX);
+    let listed: Vec<_> =
+        listed.map(|instance| format!("{}:{}", instance.ip, instance.port)).collect();
+    format!("count={} instances={}", refs.iter().count(), listed.join(","))
 }
 
 fn config(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
-    object(&Resource::Item { namespace, group, kind: Kind::Config, name: data_id })
+    object(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
 }

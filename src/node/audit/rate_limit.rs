@@ -1,7 +1,7 @@
 //! Bounds the records of denied and invalid requests, which any client can cause. Records of
 //! commands are never suppressed.
 
-use crate::telemetry::tally::{MetricSource, SharedCounter};
+use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};

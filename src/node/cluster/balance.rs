@@ -15,16 +15,16 @@ const TOLERATED_PERCENT: u64 = 10;
 const TOLERATED_CLIENTS: u64 = 10;
 
 /// How many clients this node redirects, and to which node, `seconds` after the previous round.
-pub fn surplus(own: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
+pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
     let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
-    let total = own + others.iter().map(|(_, clients)| clients).sum::<u64>();
+    let total = local + others.iter().map(|(_, clients)| clients).sum::<u64>();
     let average = total / (others.len() as u64 + 1);
     let tolerated = TOLERATED_CLIENTS.max(average * TOLERATED_PERCENT / 100);
-    if own <= average + tolerated {
+    if local <= average + tolerated {
         return None;
     }
-    let limit = (own * PERCENT_PER_SECOND * seconds).div_ceil(100).min(PER_SECOND_MAX * seconds);
-    Some((limit.min(own - average), emptiest))
+    let limit = (local * PERCENT_PER_SECOND * seconds).div_ceil(100).min(PER_SECOND_MAX * seconds);
+    Some((limit.min(local - average), emptiest))
 }
 
 /// Rounds before the first optional redirect. An election takes less.

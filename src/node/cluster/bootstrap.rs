@@ -51,12 +51,11 @@ pub enum Decision {
     Bootstrap {
         is_unanimous: bool,
     },
-    Wait(Reason),
+    Wait(WaitReason),
 }
 
-/// Why an empty node waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reason {
+pub enum WaitReason {
     NoLeader,
     SeveralClusters,
     Disabled,
@@ -66,7 +65,7 @@ pub enum Reason {
     Nominated(String),
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoLeader => f.write_str(
@@ -115,9 +114,9 @@ impl<'a> Candidate<'a> {
         }
         let Some(nominee) = self.nominee() else {
             return Decision::Wait(if self.is_joining {
-                Reason::Joining
+                WaitReason::Joining
             } else {
-                Reason::Disabled
+                WaitReason::Disabled
             });
         };
         let required = self.policy.initial_voters(self.listed.len());
@@ -127,19 +126,20 @@ impl<'a> Candidate<'a> {
                     && self.participants().all(|peer| peer.address != **address)
             };
             let missing = self.listed.iter().filter(is_missing).cloned().collect();
-            return Decision::Wait(Reason::TooFew(missing));
+            return Decision::Wait(WaitReason::TooFew(missing));
         }
         let supports = |hello: &&Hello| hello.view.nominee.as_deref() == Some(self.address);
         let votes = self.participants().filter(supports).count() + 1;
         match nominee == self.address && votes >= required {
             true => Decision::Bootstrap { is_unanimous: votes == self.listed.len() },
-            false => Decision::Wait(Reason::Nominated(nominee.to_owned())),
+            false => Decision::Wait(WaitReason::Nominated(nominee.to_owned())),
         }
     }
 
     fn participants(&self) -> impl Iterator<Item = &'a Hello> {
         let list = list_checksum(self.listed);
-        let takes_part = move |hello: &&Hello| hello.list == list && hello.view.nominee.is_some();
+        let takes_part =
+            move |hello: &&Hello| hello.list_checksum == list && hello.view.nominee.is_some();
         self.hellos.iter().copied().filter(takes_part)
     }
 
@@ -152,9 +152,9 @@ impl<'a> Candidate<'a> {
         let formed = clusters(Hello::has_formed_quorum);
         let live = if formed.is_empty() { clusters(Hello::has_quorum) } else { formed };
         match live.first() {
-            None => Decision::Wait(Reason::NoLeader),
+            None => Decision::Wait(WaitReason::NoLeader),
             Some(&cluster) if live.len() == 1 => Decision::Join { cluster },
-            Some(_) => Decision::Wait(Reason::SeveralClusters),
+            Some(_) => Decision::Wait(WaitReason::SeveralClusters),
         }
     }
 }
@@ -177,7 +177,8 @@ mod tests {
 
     fn empty(address: &str, nominee: &str) -> Hello {
         let mut hello = Hello { identity: None, ..member(address, 0, 0) };
-        (hello.list, hello.view.nominee) = (list_checksum(&listed()), Some(nominee.to_owned()));
+        (hello.list_checksum, hello.view.nominee) =
+            (list_checksum(&listed()), Some(nominee.to_owned()));
         hello
     }
 
@@ -195,30 +196,36 @@ mod tests {
     fn only_the_node_that_enough_others_nominate_bootstraps() {
         let (a, b, c) = (empty("a", "a"), empty("b", "a"), empty("c", "a"));
         let bootstrap = |is_unanimous| Decision::Bootstrap { is_unanimous };
-        let wait_for = |address: &str| Decision::Wait(Reason::Nominated(address.to_owned()));
+        let wait_for = |address: &str| Decision::Wait(WaitReason::Nominated(address.to_owned()));
         assert_eq!(decide("a", Policy::All, false, &[&b, &c]), bootstrap(true));
         assert_eq!(decide("b", Policy::All, false, &[&a, &c]), wait_for("a"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b]), bootstrap(false));
-        let too_few = Decision::Wait(Reason::TooFew(vec!["c".to_owned()]));
+        let too_few = Decision::Wait(WaitReason::TooFew(vec!["c".to_owned()]));
         assert_eq!(decide("a", Policy::All, false, &[&b]), too_few);
         // b and c have not seen a yet, and b may be bootstrapping.
         let (b, c) = (empty("b", "b"), empty("c", "b"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b, &c]), wait_for("a"));
-        let other_list = Hello { list: 1, ..empty("b", "a") };
+        let other_list = Hello { list_checksum: 1, ..empty("b", "a") };
         let decision = decide("a", Policy::Majority, false, &[&other_list]);
-        assert!(matches!(decision, Decision::Wait(Reason::TooFew(_))));
+        assert!(matches!(decision, Decision::Wait(WaitReason::TooFew(_))));
     }
 
     #[test]
     fn a_node_that_has_found_a_cluster_never_bootstraps() {
         let (b, c, survivor) = (empty("b", "a"), empty("c", "a"), member("c", 3, 7));
         let wait = Decision::Wait;
-        assert_eq!(decide("a", Policy::Majority, false, &[&b, &survivor]), wait(Reason::NoLeader));
+        assert_eq!(
+            decide("a", Policy::Majority, false, &[&b, &survivor]),
+            wait(WaitReason::NoLeader)
+        );
         let mut loading = Hello { identity: None, ..member("c", 0, 0) };
         loading.view.is_loading = true;
-        assert_eq!(decide("a", Policy::Majority, false, &[&b, &loading]), wait(Reason::NoLeader));
-        assert_eq!(decide("a", Policy::Majority, true, &[&b, &c]), wait(Reason::Joining));
-        assert_eq!(decide("a", Policy::Never, false, &[&b, &c]), wait(Reason::Disabled));
+        assert_eq!(
+            decide("a", Policy::Majority, false, &[&b, &loading]),
+            wait(WaitReason::NoLeader)
+        );
+        assert_eq!(decide("a", Policy::Majority, true, &[&b, &c]), wait(WaitReason::Joining));
+        assert_eq!(decide("a", Policy::Never, false, &[&b, &c]), wait(WaitReason::Disabled));
     }
 
     #[test]
@@ -228,6 +235,6 @@ mod tests {
         assert_eq!(decide("a", Policy::Never, true, &[&restored]), join(7));
         assert_eq!(decide("a", Policy::All, false, &[&restored, &formed]), join(8));
         let decision = decide("a", Policy::All, false, &[&restored, &with_leader("c", 9, 1)]);
-        assert_eq!(decision, Decision::Wait(Reason::SeveralClusters));
+        assert_eq!(decision, Decision::Wait(WaitReason::SeveralClusters));
     }
 }

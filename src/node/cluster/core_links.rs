@@ -5,10 +5,10 @@ mod http2;
 pub mod metrics;
 pub mod setup;
 
-use super::limits::{LINK_INBOX_MAX, RETRY_BUSY};
+use super::limits::{BUSY_RETRY_DELAY, LINK_INBOX_MAX};
 use super::stream::{Detached, Io};
 use crate::reactor::shard_client::ShardClient;
-use crate::telemetry::tally::MetricSource;
+use crate::telemetry::shared_counter::MetricSource;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use crossbeam::queue::ArrayQueue;
@@ -77,8 +77,12 @@ impl CoreLinks {
         self.metrics.clone()
     }
 
-    /// Passes a connection to a core.
-    pub(super) fn pass(&self, core: Core, stream: Detached, role: Role) -> Result<(), LinkError> {
+    pub(super) fn send_to_core(
+        &self,
+        core: Core,
+        stream: Detached,
+        role: Role,
+    ) -> Result<(), LinkError> {
         let inbox = &self.inboxes[usize::from(core.0)];
         inbox.connections.push((stream, role)).map_err(|_| LinkError::InboxFull)?;
         // Pairs with the fence in `serve`: either that sees the connection, or this sees its waker.
@@ -167,6 +171,6 @@ pub(super) async fn call_core(shard_client: &ShardClient, core: Core, request: R
         if let CallResult::Distro(reply) = shard_client.call(call).await {
             return *reply;
         }
-        sleep(RETRY_BUSY).await;
+        sleep(BUSY_RETRY_DELAY).await;
     }
 }

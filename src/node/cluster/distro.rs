@@ -5,7 +5,7 @@ use super::core_links::metrics::Direction;
 use super::core_links::setup::{self, Upgrade};
 use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
-use super::limits::{CALL_TIMEOUT, DISTRO_TIMEOUT, LINK_SETUP, MEMBERS_EVERY};
+use super::limits::{CALL_TIMEOUT, DISTRO_TIMEOUT, LINK_SETUP_TIMEOUT, MEMBER_CHECK_INTERVAL};
 use super::links::{Links, Service};
 use super::stream::Detached;
 use crate::reactor::shard_client::ShardClient;
@@ -37,7 +37,6 @@ pub struct Distro {
     pending_replies: RefCell<HashMap<u64, OnceSender<Bytes>>>,
     last_request: Cell<u64>,
     started_at: Instant,
-    /// The core on which this runs.
     core: usize,
     /// Counters: services with a sudden loss after a node departed, and services whose loss was
     /// deferred.
@@ -70,8 +69,8 @@ impl Distro {
     }
 
     /// Begins to collect changes.
-    pub fn start(self: &Rc<Self>, own: u64, stop: Stop) {
-        self.peers.borrow_mut().start(own);
+    pub fn start(self: &Rc<Self>, node_id: u64, stop: Stop) {
+        self.peers.borrow_mut().start(node_id);
         self.check_version();
         self.run_actions();
         let distro = self.clone();
@@ -87,7 +86,7 @@ impl Distro {
                 distro.check_version();
                 distro.peers.borrow_mut().tick(distro.now_ms());
                 distro.run_actions();
-                sleep(MEMBERS_EVERY).await;
+                sleep(MEMBER_CHECK_INTERVAL).await;
             }
         });
     }
@@ -99,7 +98,7 @@ impl Distro {
     }
 
     /// Sets the nodes to which changes are sent.
-    pub fn send_to(self: &Rc<Self>, addresses: &[String]) {
+    pub fn set_peers(self: &Rc<Self>, addresses: &[String]) {
         self.peers.borrow_mut().set_addresses(self.now_ms(), addresses);
         self.run_actions();
     }
@@ -117,11 +116,10 @@ impl Distro {
     /// Whether startup may finish, and how complete the instances are. `waited`: time since the
     /// initial sync began.
     pub fn initial_sync_result(&self, waited: Duration) -> Option<InstanceSync> {
-        self.peers.borrow().taken_over(waited.as_millis() as u64)
+        self.peers.borrow().take_over_status(waited.as_millis() as u64)
     }
 
-    /// Marks this node as serving.
-    pub fn serve(&self, instances: InstanceSync) {
+    pub fn set_serving(&self, instances: InstanceSync) {
         self.peers.borrow_mut().serve(instances);
     }
 
@@ -214,13 +212,13 @@ impl Distro {
                     spawn(async move { distro.call_core(job, core, request).await });
                 }
                 PeerAction::Hello { feed, to } => {
-                    spawn(async move { distro.greet(feed, &to).await });
+                    spawn(async move { distro.send_hello(feed, &to).await });
                 }
                 PeerAction::Send { feed, to, message } => {
                     spawn(async move { distro.send(feed, &to, &message).await });
                 }
                 PeerAction::Call { to, core, call } => {
-                    spawn(async move { distro.hand_over(&to, core, &call).await });
+                    spawn(async move { distro.forward_call(&to, core, &call).await });
                 }
                 PeerAction::Connect { link, to, run, core, slots } => {
                     spawn(async move { distro.connect(link, (&to, run), core, slots).await });
@@ -229,10 +227,10 @@ impl Distro {
                     spawn(async move { distro.admit(connection, core).await });
                 }
                 PeerAction::Overflowed { to } => self.report_overflow(&to),
-                PeerAction::Respond { number, response: answer } => {
+                PeerAction::Respond { number, response } => {
                     let sender = self.pending_replies.borrow_mut().remove(&number);
                     // The connection may have ended.
-                    let _ = sender.map(|sender| sender.put(answer));
+                    let _ = sender.map(|sender| sender.put(response));
                 }
                 PeerAction::Returning { node, outstanding } => {
                     tracing::info!(
@@ -299,9 +297,10 @@ impl Distro {
         core: Core,
         slots: SlotRange,
     ) {
-        let stream = with_timeout(LINK_SETUP, setup::connect(&self.links, to, run, slots)).await;
+        let stream =
+            with_timeout(LINK_SETUP_TIMEOUT, setup::connect(&self.links, to, run, slots)).await;
         let stream = stream.unwrap_or(Err(LinkError::Timeout));
-        let is_open = self.pass(core, stream, Role::Sender { link });
+        let is_open = self.send_to_core(core, stream, Role::Sender { link });
         self.peers.borrow_mut().on_connect(self.now_ms(), link, is_open);
         self.run_actions();
     }
@@ -309,27 +308,27 @@ impl Distro {
     async fn admit(&self, connection: u64, core: Option<Core>) {
         let upgrade = self.upgrades.borrow_mut().remove(&connection);
         let Some((upgrade, core)) = upgrade.zip(core) else { return };
-        if !self.pass(core, upgrade.accept().await, Role::Receiver { connection }) {
+        if !self.send_to_core(core, upgrade.accept().await, Role::Receiver { connection }) {
             let end = Request::Link(LinkRequest::End { connection });
             core_links::call_core(&self.shard_client, core, end).await;
         }
     }
 
     /// Passes the connection of a link to its core. Returns whether the link is open.
-    fn pass(&self, core: Core, stream: Result<Detached, LinkError>, role: Role) -> bool {
-        let passed = stream.and_then(|stream| self.core_links.pass(core, stream, role));
+    fn send_to_core(&self, core: Core, stream: Result<Detached, LinkError>, role: Role) -> bool {
+        let passed = stream.and_then(|stream| self.core_links.send_to_core(core, stream, role));
         passed.inspect_err(|error| self.core_links.metrics.link_failed(error)).is_ok()
     }
 
-    async fn greet(self: &Rc<Self>, feed: u32, to: &str) {
-        let (lane, service) = (PeerChannel::Changes, Service::Hello);
-        let response = self.links.request(to, lane, service, &[], DISTRO_TIMEOUT).await;
+    async fn send_hello(self: &Rc<Self>, feed: u32, to: &str) {
+        let (channel, service) = (PeerChannel::Changes, Service::Hello);
+        let response = self.links.request(to, channel, service, &[], DISTRO_TIMEOUT).await;
         let hello = response.ok().and_then(|bytes| Hello::decode(bytes).ok());
         let identity = hello.and_then(|(hello, _)| {
             Some(PeerIdentity {
                 run: hello.run()?,
                 is_settled: hello.is_settled,
-                serves: hello.serves,
+                serves: hello.is_serving,
             })
         });
         self.peers.borrow_mut().on_hello(self.now_ms(), feed, identity);
@@ -337,19 +336,19 @@ impl Distro {
     }
 
     async fn send(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
-        let (lane, service) = (PeerChannel::Changes, Service::Distro);
+        let (channel, service) = (PeerChannel::Changes, Service::Distro);
         self.core_links.metrics.count_control_bytes(Direction::Sent, message.len());
-        let response = self.links.request(to, lane, service, message, DISTRO_TIMEOUT).await;
-        let hello = self.links.hello(to, lane);
+        let response = self.links.request(to, channel, service, message, DISTRO_TIMEOUT).await;
+        let hello = self.links.hello(to, channel);
         let response = response.ok().zip(hello.map(|hello| hello.incarnation));
         self.peers.borrow_mut().on_sent(self.now_ms(), feed, response);
         self.run_actions();
     }
 
     /// Forwards a call to another node and relays its response.
-    async fn hand_over(self: &Rc<Self>, to: &str, core: Core, call: &ForwardedCall) {
-        let (lane, service) = (PeerChannel::Control, Service::Call);
-        let response = self.links.request(to, lane, service, &call.encode(), CALL_TIMEOUT).await;
+    async fn forward_call(self: &Rc<Self>, to: &str, core: Core, call: &ForwardedCall) {
+        let (channel, service) = (PeerChannel::Control, Service::Call);
+        let response = self.links.request(to, channel, service, &call.encode(), CALL_TIMEOUT).await;
         self.peers.borrow_mut().on_call_response(core, call.call, response.ok());
         self.run_actions();
     }

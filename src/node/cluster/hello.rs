@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use nacre_runtime::executor::now;
 use nacre_shards::config::function_mode::FunctionMode;
-use nacre_shards::distro::assessment::{Lists, Report};
+use nacre_shards::distro::assessment::{AssessmentReport, ListState};
 use nacre_shards::distro::item::Run;
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
@@ -31,23 +31,23 @@ pub struct LocalNode {
     /// Different each time the process starts.
     pub incarnation: u64,
     /// Checksum of the configured list of members.
-    pub list: u64,
+    pub list_checksum: u64,
     /// Set once the node belongs to a group.
     pub identity: Cell<Option<Identity>>,
     /// When the grace period for clients of the previous run to reconnect ends.
-    pub settles: Instant,
+    pub settles_at: Instant,
     /// Connected clients, when last counted.
     pub clients: Cell<u64>,
     /// Startup has finished.
-    pub serves: Cell<bool>,
+    pub is_serving: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
     pub cluster_version: Cell<u16>,
-    pub view: RefCell<View>,
+    pub view: RefCell<ClusterView>,
 }
 
 /// A node's view of its cluster. Nodes of version 1 send none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct View {
+pub struct ClusterView {
     /// The address of the leader, if the node is in contact with one.
     pub leader: Option<String>,
     /// The node is a leader that no quorum responds to.
@@ -67,7 +67,7 @@ pub struct View {
     pub memory_limit: u64,
     pub function_mode: FunctionMode,
     /// `None` from releases before 0.2.0, and until the node has joined.
-    pub report: Option<Report>,
+    pub report: Option<AssessmentReport>,
 }
 
 /// A node's identity and status.
@@ -77,13 +77,13 @@ pub struct Hello {
     pub version: u16,
     pub address: String,
     pub incarnation: u64,
-    pub list: u64,
+    pub list_checksum: u64,
     pub identity: Option<Identity>,
     /// The node has run long enough for all its clients to have re-registered.
     pub is_settled: bool,
     pub clients: u64,
-    pub serves: bool,
-    pub view: View,
+    pub is_serving: bool,
+    pub view: ClusterView,
 }
 
 impl LocalNode {
@@ -92,11 +92,11 @@ impl LocalNode {
             version: VERSION,
             address: self.address.clone(),
             incarnation: self.incarnation,
-            list: self.list,
+            list_checksum: self.list_checksum,
             identity: self.identity.get(),
-            is_settled: now() >= self.settles,
+            is_settled: now() >= self.settles_at,
             clients: self.clients.get(),
-            serves: self.serves.get(),
+            is_serving: self.is_serving.get(),
             view: self.view.borrow().clone(),
         }
     }
@@ -106,13 +106,10 @@ impl LocalNode {
         self.identity
             .get()
             .zip(other.identity)
-            .is_some_and(|(own, theirs)| own.cluster != theirs.cluster)
+            .is_some_and(|(local, remote)| local.cluster != remote.cluster)
     }
 
     /// Checks that the peer is compatible with this node.
-    ///
-    /// # Errors
-    /// The other belongs to another cluster, or does not support the cluster version.
     pub fn check_peer(&self, other: &Hello) -> Result<(), HelloError> {
         let required = self.cluster_version.get();
         if other.version < required {
@@ -123,12 +120,12 @@ impl LocalNode {
             });
         }
         match (self.identity.get(), other.identity) {
-            (Some(own), Some(theirs)) if own.cluster != theirs.cluster => {
+            (Some(local), Some(remote)) if local.cluster != remote.cluster => {
                 Err(HelloError::ForeignCluster {
                     peer: other.address.clone(),
-                    peer_cluster: theirs.cluster,
+                    peer_cluster: remote.cluster,
                     local: self.address.clone(),
-                    local_cluster: own.cluster,
+                    local_cluster: local.cluster,
                 })
             }
             _ => Ok(()),
@@ -136,7 +133,6 @@ impl LocalNode {
     }
 }
 
-/// Why the handshake with a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HelloError {
     #[error("the handshake message is truncated")]
@@ -169,7 +165,7 @@ impl Hello {
 
     /// Whether the node's cluster has a leader. Version 1 only reports that the node serves.
     pub fn has_quorum(&self) -> bool {
-        if self.version == 1 { self.serves } else { self.view.leader.is_some() }
+        if self.version == 1 { self.is_serving } else { self.view.leader.is_some() }
     }
 
     /// Whether the node's cluster has a leader and more than one voter.
@@ -178,17 +174,17 @@ impl Hello {
     }
 
     pub fn is_ready(&self) -> bool {
-        if self.version == 1 { self.serves } else { self.view.is_ready }
+        if self.version == 1 { self.is_serving } else { self.view.is_ready }
     }
 
-    pub fn encode(&self, lane: PeerChannel) -> Bytes {
+    pub fn encode(&self, channel: PeerChannel) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_u32_le(MAGIC);
         bytes.put_u16_le(self.version);
-        bytes.put_u8(lane as u8);
+        bytes.put_u8(channel as u8);
         put_text(&mut bytes, &self.address);
         bytes.put_u64_le(self.incarnation);
-        bytes.put_u64_le(self.list);
+        bytes.put_u64_le(self.list_checksum);
         let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
         bytes.put_u64_le(identity.node);
         bytes.put_u128_le(identity.cluster);
@@ -196,13 +192,11 @@ impl Hello {
         bytes.put_u16_le(0);
         bytes.put_u8(u8::from(self.is_settled));
         bytes.put_u64_le(self.clients);
-        bytes.put_u8(u8::from(self.serves));
+        bytes.put_u8(u8::from(self.is_serving));
         self.view.put(&mut bytes);
         bytes.into()
     }
 
-    /// # Errors
-    /// The bytes are not a valid hello, or its version is unsupported.
     pub fn decode(mut bytes: Bytes) -> Result<(Self, PeerChannel), HelloError> {
         let truncated = |_| HelloError::Truncated;
         if bytes.try_get_u32_le().map_err(truncated)? != MAGIC {
@@ -212,11 +206,11 @@ impl Hello {
         if version < VERSION_OLDEST {
             return Err(HelloError::Protocol(version));
         }
-        let lane = match bytes.try_get_u8().map_err(truncated)? {
+        let channel = match bytes.try_get_u8().map_err(truncated)? {
             0 => PeerChannel::Control,
             1 => PeerChannel::Bulk,
             2 => PeerChannel::Changes,
-            lane => return Err(HelloError::Lane(lane)),
+            channel => return Err(HelloError::Lane(channel)),
         };
         let address = take_text(&mut bytes)?;
         let incarnation = bytes.try_get_u64_le().map_err(truncated)?;
@@ -238,43 +232,44 @@ impl Hello {
         };
         // Hellos from the next older release end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
-        let view = if bytes.is_empty() { View::default() } else { View::take(&mut bytes)? };
+        let view =
+            if bytes.is_empty() { ClusterView::default() } else { ClusterView::take(&mut bytes)? };
         Ok((
             Self {
                 version,
                 address,
                 incarnation,
-                list,
+                list_checksum: list,
                 identity,
                 is_settled,
                 clients,
-                serves,
+                is_serving: serves,
                 view,
             },
-            lane,
+            channel,
         ))
     }
 }
 
-impl View {
-    fn put(&self, into: &mut Vec<u8>) {
-        put_text(into, self.leader.as_deref().unwrap_or_default());
-        into.put_u8(u8::from(self.is_quorum_lost));
-        into.put_u8(u8::from(self.is_ready));
-        into.put_u64_le(self.applied);
-        into.put_u16_le(self.voters);
-        into.put_u64_le(self.membership_index);
-        put_text(into, self.nominee.as_deref().unwrap_or_default());
-        into.put_u8(u8::from(self.is_loading));
-        into.put_u8(u8::from(self.awaits_clients));
-        into.put_u64_le(self.memory_limit);
-        into.put_u8(self.function_mode.bits());
+impl ClusterView {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_text(out, self.leader.as_deref().unwrap_or_default());
+        out.put_u8(u8::from(self.is_quorum_lost));
+        out.put_u8(u8::from(self.is_ready));
+        out.put_u64_le(self.applied);
+        out.put_u16_le(self.voters);
+        out.put_u64_le(self.membership_index);
+        put_text(out, self.nominee.as_deref().unwrap_or_default());
+        out.put_u8(u8::from(self.is_loading));
+        out.put_u8(u8::from(self.awaits_clients));
+        out.put_u64_le(self.memory_limit);
+        out.put_u8(self.function_mode.bits());
         if let Some(report) = &self.report {
-            into.put_u8(report.lists as u8);
-            into.put_u16_le(report.links);
+            out.put_u8(report.lists as u8);
+            out.put_u16_le(report.links);
             for nodes in [&report.reaches, &report.sources] {
-                into.put_u16_le(nodes.len() as u16);
-                nodes.iter().for_each(|node| into.put_u64_le(*node));
+                out.put_u16_le(nodes.len() as u16);
+                nodes.iter().for_each(|node| out.put_u64_le(*node));
             }
         }
     }
@@ -303,19 +298,20 @@ impl View {
     }
 }
 
-fn take_report(bytes: &mut Bytes) -> Result<Report, TryGetError> {
-    let states = [Lists::Unknown, Lists::Complete, Lists::Incomplete, Lists::Isolated];
+fn take_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
+    let states =
+        [ListState::Unknown, ListState::Complete, ListState::Incomplete, ListState::Isolated];
     let lists = states.get(usize::from(bytes.try_get_u8()?)).copied().unwrap_or_default();
     let links = bytes.try_get_u16_le()?;
     let mut nodes = || -> Result<Vec<u64>, TryGetError> {
         (0..bytes.try_get_u16_le()?).map(|_| bytes.try_get_u64_le()).collect()
     };
-    Ok(Report { lists, links, reaches: nodes()?, sources: nodes()? })
+    Ok(AssessmentReport { lists, links, reaches: nodes()?, sources: nodes()? })
 }
 
-fn put_text(into: &mut Vec<u8>, text: &str) {
-    into.put_u16_le(text.len() as u16);
-    into.put_slice(text.as_bytes());
+fn put_text(out: &mut Vec<u8>, text: &str) {
+    out.put_u16_le(text.len() as u16);
+    out.put_slice(text.as_bytes());
 }
 
 fn take_text(bytes: &mut Bytes) -> Result<String, HelloError> {
@@ -337,18 +333,18 @@ pub(super) mod tests {
             version: VERSION,
             address: address.to_owned(),
             incarnation: 7,
-            list: 8,
+            list_checksum: 8,
             identity: Some(Identity { node, cluster }),
             is_settled: true,
             clients: 10,
-            serves: true,
-            view: View::default(),
+            is_serving: true,
+            view: ClusterView::default(),
         }
     }
 
     #[test]
     fn hello_round_trips_and_truncated_hello_is_rejected() {
-        let view = View {
+        let view = ClusterView {
             leader: Some("10.0.0.2:8848".to_owned()),
             is_quorum_lost: false,
             is_ready: true,
@@ -374,13 +370,13 @@ pub(super) mod tests {
             assert!(Hello::decode(bytes.slice(..length)).is_err(), "{length} bytes");
         }
         let (version_1, _) = Hello::decode(bytes.slice(..released)).expect("version 1");
-        assert!(version_1.serves && version_1.view == View::default());
+        assert!(version_1.is_serving && version_1.view == ClusterView::default());
         let (older, _) = Hello::decode(bytes.slice(..older)).expect("the version before");
-        assert!(older.is_settled && !older.serves);
+        assert!(older.is_settled && !older.is_serving);
         let (older, _) = Hello::decode(bytes.slice(..oldest)).expect("the first version");
         assert!(!older.is_settled && older.clients == 0);
-        let strange = Hello::decode(Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")).unwrap_err();
-        assert_eq!(strange, HelloError::Magic);
+        let error = Hello::decode(Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")).unwrap_err();
+        assert_eq!(error, HelloError::Magic);
     }
 
     /// Fixtures of the wire format; see the README of this directory.
@@ -400,22 +396,26 @@ pub(super) mod tests {
         let (hello, _) = Hello::decode(version_2.into()).unwrap();
         let (leader, is_ready) = (Some("b:2".to_owned()), true);
         let (applied, voters, membership_index) = (11, 3, 5);
-        let expected = View {
+        let expected = ClusterView {
             leader,
             is_ready,
             applied,
             voters,
             membership_index,
             memory_limit: 1 << 30,
-            ..View::default()
+            ..ClusterView::default()
         };
         assert_eq!(hello.view, expected);
     }
 
     #[test]
     fn the_report_follows_the_fields_of_older_releases() {
-        let report =
-            Report { lists: Lists::Incomplete, links: 1, reaches: vec![5], sources: vec![] };
+        let report = AssessmentReport {
+            lists: ListState::Incomplete,
+            links: 1,
+            reaches: vec![5],
+            sources: vec![],
+        };
         let mut hello = member("a:1", 1, 2);
         let older = hello.encode(PeerChannel::Control);
         hello.view.report = Some(report);
@@ -427,25 +427,25 @@ pub(super) mod tests {
 
     #[test]
     fn nodes_of_different_clusters_reject_each_other() {
-        let me = |cluster: Option<u128>| LocalNode {
+        let node = |cluster: Option<u128>| LocalNode {
             address: "a:1".to_owned(),
             incarnation: 1,
-            list: 0,
+            list_checksum: 0,
             identity: Cell::new(cluster.map(|cluster| Identity { node: 1, cluster })),
             view: RefCell::default(),
-            settles: now(),
+            settles_at: now(),
             clients: Cell::new(0),
-            serves: Cell::new(false),
+            is_serving: Cell::new(false),
             cluster_version: Cell::new(1),
         };
         assert!(
-            me(Some(1))
-                .check_peer(&me(Some(2)).hello())
+            node(Some(1))
+                .check_peer(&node(Some(2)).hello())
                 .unwrap_err()
                 .to_string()
                 .contains("do not merge")
         );
-        assert!(me(Some(1)).check_peer(&me(Some(1)).hello()).is_ok());
-        assert!(me(None).check_peer(&me(Some(2)).hello()).is_ok());
+        assert!(node(Some(1)).check_peer(&node(Some(1)).hello()).is_ok());
+        assert!(node(None).check_peer(&node(Some(2)).hello()).is_ok());
     }
 }

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_that_the_leader_does_not_have_is_forgotten() {
+    fn index_unknown_to_the_leader_is_not_lag() {
         assert_eq!(behind(&[(0, 5, 50), (9, 5, 50), (10, 5, 5)]), [false, true, false]);
     }
 

@@ -27,16 +27,15 @@ pub const REQUESTS_MAX: usize = 256;
 pub const HANDSHAKES_MAX: usize = 32;
 
 /// Timeout for connecting, the TLS handshake and the hello.
-pub const HANDSHAKE: Duration = Duration::from_secs(3);
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time for a connection and its handshake, after which the host's next address is tried as well.
-pub const NEXT_ADDRESS: Duration = Duration::from_millis(500);
+pub const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(500);
 
-/// Timeout of a hello request.
-pub const HELLO: Duration = Duration::from_secs(2);
+pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Pause after a failed connection.
-pub const RECONNECT: Duration = Duration::from_millis(100);
+pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// TCP user timeout: a peer that acknowledges nothing for this long is dead. Shorter than an
 /// election.
@@ -46,7 +45,7 @@ pub const TCP_USER_TIMEOUT: Duration = Duration::from_millis(3_000);
 pub const READ_BYTES: usize = 16 << 10;
 
 /// Interval of probing another node.
-pub const PROBE_EVERY: Duration = Duration::from_millis(500);
+pub const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval of probing while either node is starting, and after a probe has failed.
 pub const PROBE_RETRY: Duration = Duration::from_millis(100);
@@ -59,36 +58,35 @@ pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 pub const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a member may take to become ready before the others raise an alert.
-pub const START_TIME: Duration = Duration::from_secs(10);
+pub const STARTUP_GRACE: Duration = Duration::from_secs(10);
 
 /// How long a committed entry may stay unapplied before the node is not ready.
 pub const LAG_MAX: Duration = Duration::from_secs(8);
 
-/// Interval of repeated warnings.
-pub const WARN_EVERY: Duration = Duration::from_secs(30);
+pub const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Timeout for a peer to apply one message of changes; it is then considered unreachable.
 pub const DISTRO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Delay before retrying a request that a busy core rejected.
-pub const RETRY_BUSY: Duration = Duration::from_millis(2);
+pub const BUSY_RETRY_DELAY: Duration = Duration::from_millis(2);
 
 /// Timeout of a forwarded call. Short enough for the client to retry on another node.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval of checking which nodes are reachable and which have timed out.
-pub const MEMBERS_EVERY: Duration = Duration::from_millis(100);
+pub const MEMBER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time to connect a core link and have it admitted. Then the attempt is repeated.
-pub const LINK_SETUP: Duration = Duration::from_secs(5);
+pub const LINK_SETUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time without data after which the receiver closes a core link. Digests arrive every 3 s. Well
 /// below the expiry of retained instances, which a closed link suspends.
-pub const LINK_IDLE: Duration = Duration::from_secs(5);
+pub const LINK_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time for one message of a core link; then the link is closed. All links to a peer may share a
 /// slow network, and a dead peer is detected earlier, on the control connection.
-pub const LINK_RESPONSE: Duration = Duration::from_secs(30);
+pub const LINK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The flow-control window of a core link, in bytes: one message of changes. The sender waits when
 /// it is used up.

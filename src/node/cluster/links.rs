@@ -2,7 +2,7 @@
 //! reopened after a failure.
 
 use super::hello::{Hello, LocalNode};
-use super::limits::{CALLS_MAX, HELLO, PORT_OFFSET, RECONNECT};
+use super::limits::{CALLS_MAX, HELLO_TIMEOUT, PORT_OFFSET, RECONNECT_DELAY};
 use super::secret::CurrentSecret;
 use super::stream::Stream;
 use super::wire::{Outbox, Reader, send};
@@ -35,69 +35,71 @@ pub enum Service {
 
 /// All connections from this node to others.
 pub struct Links {
-    me: Rc<LocalNode>,
+    local: Rc<LocalNode>,
     secret: CurrentSecret,
     links: RefCell<HashMap<(String, PeerChannel), Rc<Link>>>,
 }
 
 impl fmt::Debug for Links {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Links").field(&self.me).finish()
+        f.debug_tuple("Links").field(&self.local).finish()
     }
 }
 
 impl Links {
-    pub fn new(me: Rc<LocalNode>, secret: CurrentSecret) -> Rc<Self> {
-        Rc::new(Self { me, secret, links: RefCell::default() })
+    pub fn new(local: Rc<LocalNode>, secret: CurrentSecret) -> Rc<Self> {
+        Rc::new(Self { local, secret, links: RefCell::default() })
     }
 
     /// Sends a request to `address` without checking the node's identity.
     pub async fn request(
         &self,
         address: &str,
-        lane: PeerChannel,
+        channel: PeerChannel,
         service: Service,
         request: &[u8],
         timeout: Duration,
     ) -> Result<Bytes, CallError> {
-        self.link(address, lane).call(None, service, request, timeout).await
+        self.link(address, channel).call(None, service, request, timeout).await
     }
 
     /// What the node at `address` reports about itself now, also if it belongs to another cluster.
     pub async fn fetch_hello(&self, address: &str) -> Option<Hello> {
         let link = self.link(address, PeerChannel::Control);
-        match link.call(None, Service::Hello, &[], HELLO).await {
+        match link.call(None, Service::Hello, &[], HELLO_TIMEOUT).await {
             Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
             Err(_) => link.foreign.take(),
         }
     }
 
     /// The last hello of the node at `address`, if connected.
-    pub fn hello(&self, address: &str, lane: PeerChannel) -> Option<Hello> {
+    pub fn hello(&self, address: &str, channel: PeerChannel) -> Option<Hello> {
         let links = self.links.borrow();
-        links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
+        links.get(&(address.to_owned(), channel))?.hello.borrow().clone()
     }
 
-    /// The error of the last attempt to connect to `address`, on any lane; `None` if it succeeded.
+    /// The error of the last attempt to connect to `address`, on any channel; `None` if it
+    /// succeeded.
     pub fn connect_error(&self, address: &str) -> Option<io::ErrorKind> {
         let links = self.links.borrow();
-        let lanes = links.iter().filter(|((to, _), _)| to == address);
-        lanes.filter_map(|(_, link)| link.attempt.get()).max_by_key(|(at, _)| *at)?.1
+        let channels = links.iter().filter(|((to, _), _)| to == address);
+        channels.filter_map(|(_, link)| link.attempt.get()).max_by_key(|(at, _)| *at)?.1
     }
 
     /// The cluster version, as far as this node has applied the log.
     pub fn cluster_version(&self) -> u16 {
-        self.me.cluster_version.get()
+        self.local.cluster_version.get()
     }
 
     /// Opens a connection that belongs to the caller.
     pub(super) async fn open(
         &self,
         address: &str,
-        lane: PeerChannel,
+        channel: PeerChannel,
     ) -> io::Result<(Stream, Reader, Hello)> {
-        let (stream, reader, hello) = handshake(address, lane, &self.me, &self.secret).await?;
-        self.me.check_peer(&hello).map_err(io::Error::other)?;
+        let (stream, reader, hello) =
+            handshake(address, channel, &self.local, &self.secret).await?;
+        self.local.check_peer(&hello).map_err(io::Error::other)?;
         Ok((stream, reader, hello))
     }
 
@@ -108,12 +110,12 @@ impl Links {
         }
     }
 
-    fn link(&self, address: &str, lane: PeerChannel) -> Rc<Link> {
+    fn link(&self, address: &str, channel: PeerChannel) -> Rc<Link> {
         let mut links = self.links.borrow_mut();
-        let link = links.entry((address.to_owned(), lane)).or_insert_with(|| {
+        let link = links.entry((address.to_owned(), channel)).or_insert_with(|| {
             let link = Rc::new(Link::default());
-            let (me, secret) = (self.me.clone(), self.secret.clone());
-            spawn(run_link(link.clone(), address.to_owned(), lane, me, secret));
+            let (local, secret) = (self.local.clone(), self.secret.clone());
+            spawn(run_link(link.clone(), address.to_owned(), channel, local, secret));
             link
         });
         link.clone()
@@ -125,17 +127,17 @@ impl Transport for Links {
         &self,
         to: u64,
         address: &str,
-        lane: PeerChannel,
+        channel: PeerChannel,
         request: Bytes,
-        max: Duration,
+        timeout: Duration,
     ) -> ResponseFuture {
-        let link = self.link(address, lane);
+        let link = self.link(address, channel);
         // Include the expected member id: the node at this address may have lost its disk and
         // identity.
         let mut message = Vec::with_capacity(8 + request.len());
         message.put_u64_le(to);
         message.put_slice(&request);
-        Box::pin(async move { link.call(Some(to), Service::Raft, &message, max).await })
+        Box::pin(async move { link.call(Some(to), Service::Raft, &message, timeout).await })
     }
 }
 
@@ -225,8 +227,8 @@ impl Link {
 async fn run_link(
     link: Rc<Link>,
     address: String,
-    lane: PeerChannel,
-    me: Rc<LocalNode>,
+    channel: PeerChannel,
+    local: Rc<LocalNode>,
     secret: CurrentSecret,
 ) {
     loop {
@@ -234,12 +236,12 @@ async fn run_link(
         if link.outbox.is_closed() {
             return link.fail_all("the connection was closed because it is unused");
         }
-        let greeted = handshake(&address, lane, &me, &secret).await;
-        link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
-        let hello = greeted.as_ref().ok().map(|(.., hello)| hello);
-        link.foreign.replace(hello.filter(|hello| me.is_foreign(hello)).cloned());
-        let why = match greeted
-            .and_then(|met| me.check_peer(&met.2).map_err(io::Error::other).and(Ok(met)))
+        let connected = handshake(&address, channel, &local, &secret).await;
+        link.attempt.set(Some((now(), connected.as_ref().err().map(io::Error::kind))));
+        let hello = connected.as_ref().ok().map(|(.., hello)| hello);
+        link.foreign.replace(hello.filter(|hello| local.is_foreign(hello)).cloned());
+        let why = match connected
+            .and_then(|parts| local.check_peer(&parts.2).map_err(io::Error::other).and(Ok(parts)))
         {
             Ok((stream, reader, hello)) => {
                 *link.hello.borrow_mut() = Some(hello);
@@ -250,31 +252,29 @@ async fn run_link(
         };
         link.hello.take();
         link.fail_all(&format!("{address}: {why}"));
-        sleep(RECONNECT).await;
+        sleep(RECONNECT_DELAY).await;
     }
 }
 
 /// Connects and exchanges hellos.
 async fn handshake(
     address: &str,
-    lane: PeerChannel,
-    me: &LocalNode,
+    channel: PeerChannel,
+    local: &LocalNode,
     secret: &CurrentSecret,
 ) -> io::Result<(Stream, Reader, Hello)> {
     let stream = Stream::connect(&peer_address(address)?, &secret.get()).await?;
-    send(&stream, 0, &me.hello().encode(lane)).await?;
+    send(&stream, 0, &local.hello().encode(channel)).await?;
     let mut reader = Reader::default();
     let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
-    let read =
-        with_timeout(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(timed_out)?;
+    let read = with_timeout(super::limits::HANDSHAKE_TIMEOUT, reader.next(&stream))
+        .await
+        .ok_or_else(timed_out)?;
     let (hello, _) = Hello::decode(read?.1).map_err(io::Error::other)?;
     Ok((stream, reader, hello))
 }
 
 /// The peer address of a node: its member address with the peer port.
-///
-/// # Errors
-/// The address has no valid port.
 pub fn peer_address(address: &str) -> io::Result<String> {
     let port = address.rsplit_once(':').and_then(|(host, port)| {
         let port = port.parse::<u16>().ok()?.checked_add(PORT_OFFSET)?;

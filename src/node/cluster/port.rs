@@ -2,7 +2,7 @@
 
 use super::core_links::setup::Upgrade;
 use super::hello::{Hello, LocalNode};
-use super::limits::{HANDSHAKE, HANDSHAKES_MAX, REQUESTS_MAX, WARN_EVERY};
+use super::limits::{HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REQUESTS_MAX, WARN_INTERVAL};
 use super::links::Service;
 use super::secret::CurrentSecret;
 use super::stream::Stream;
@@ -11,7 +11,7 @@ use bytes::{Buf, Bytes};
 use futures_lite::future;
 use nacre_runtime::executor::{Pollable, now, sleep, with_timeout};
 use nacre_storage::raft::network::PeerChannel;
-use nacre_storage::raft::runtime::{Sleepers, spawn};
+use nacre_storage::raft::runtime::{WakerSet, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
@@ -46,22 +46,21 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Bytes>>>;
 
 /// Accepts connections of other nodes.
 pub struct PeerPort {
-    me: Rc<LocalNode>,
+    local: Rc<LocalNode>,
     secret: CurrentSecret,
     handler: Rc<dyn Handler>,
     handshakes: Cell<usize>,
     connections: Cell<u64>,
     /// Address and member id of the node on each open connection.
     clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
-    /// Number of rejected connections.
     rejected: Cell<u64>,
     last_warning: Cell<Option<Instant>>,
 }
 
 impl PeerPort {
-    pub fn new(me: Rc<LocalNode>, secret: CurrentSecret, handler: Rc<dyn Handler>) -> Rc<Self> {
+    pub fn new(local: Rc<LocalNode>, secret: CurrentSecret, handler: Rc<dyn Handler>) -> Rc<Self> {
         Rc::new(Self {
-            me,
+            local,
             secret,
             handler,
             handshakes: Cell::new(0),
@@ -103,7 +102,7 @@ impl PeerPort {
     /// Counts a rejected connection and logs the reason, rate-limited.
     fn reject(&self, peer: SocketAddr, why: &str) {
         self.rejected.set(self.rejected.get() + 1);
-        let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_EVERY);
+        let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_INTERVAL);
         if is_due {
             self.last_warning.set(Some(now()));
             let count = self.rejected.get();
@@ -118,11 +117,11 @@ impl PeerPort {
     }
 
     async fn serve_connection(self: Rc<Self>, socket: TcpStream, peer: SocketAddr) {
-        let handshake = with_timeout(HANDSHAKE, self.handshake(socket)).await;
+        let handshake = with_timeout(HANDSHAKE_TIMEOUT, self.handshake(socket)).await;
         self.handshakes.set(self.handshakes.get() - 1);
         match handshake {
-            Some(Ok((stream, reader, hello, lane))) => {
-                self.serve_requests(stream, reader, hello, lane).await;
+            Some(Ok((stream, reader, hello, channel))) => {
+                self.serve_requests(stream, reader, hello, channel).await;
             }
             Some(Err(error)) => self.reject(peer, &error.to_string()),
             None => self.reject(peer, "the handshake timed out"),
@@ -136,11 +135,11 @@ impl PeerPort {
         let stream = Stream::accept(socket, &self.secret.get()).await?;
         let mut reader = Reader::default();
         let (_, first) = reader.next(&stream).await?;
-        let (hello, lane) = Hello::decode(first).map_err(io::Error::other)?;
+        let (hello, channel) = Hello::decode(first).map_err(io::Error::other)?;
         // Reply even to an incompatible peer, so that it can report the mismatch too.
-        send(&stream, 0, &self.me.hello().encode(lane)).await?;
-        self.me.check_peer(&hello).map_err(io::Error::other)?;
-        Ok((stream, reader, hello, lane))
+        send(&stream, 0, &self.local.hello().encode(channel)).await?;
+        self.local.check_peer(&hello).map_err(io::Error::other)?;
+        Ok((stream, reader, hello, channel))
     }
 
     /// Handles requests until the connection ends: instance changes in order, others concurrently.
@@ -149,7 +148,7 @@ impl PeerPort {
         stream: Stream,
         mut reader: Reader,
         hello: Hello,
-        lane: PeerChannel,
+        channel: PeerChannel,
     ) {
         let responses = Rc::new(Responses::default());
         self.connections.set(self.connections.get() + 1);
@@ -161,20 +160,20 @@ impl PeerPort {
             loop {
                 let (call, mut request) = reader.next(&stream).await?;
                 // This node may have joined a cluster, or raised its version, since the handshake.
-                self.me.check_peer(&from.hello).map_err(io::Error::other)?;
+                self.local.check_peer(&from.hello).map_err(io::Error::other)?;
                 let service = match request.try_get_u8() {
                     Ok(0) => {
-                        responses.outbox.put(call, self.me.hello().encode(lane));
+                        responses.outbox.put(call, self.local.hello().encode(channel));
                         continue;
                     }
                     Ok(1) => Service::Raft,
                     Ok(2) => Service::Distro,
                     Ok(3) => Service::Call,
-                    Ok(4) if lane == PeerChannel::Bulk => return Ok((call, request)),
+                    Ok(4) if channel == PeerChannel::Bulk => return Ok((call, request)),
                     _ => return Err(io::Error::other("received a request for an unknown service")),
                 };
                 let handling = self.handler.handle(&from, service, request);
-                if lane == PeerChannel::Changes {
+                if channel == PeerChannel::Changes {
                     let response = handling.await;
                     responses.outbox.put(call, response);
                     continue;
@@ -201,7 +200,7 @@ impl PeerPort {
             ),
         }
         self.clients.borrow_mut().remove(&from.connection);
-        if lane == PeerChannel::Changes {
+        if channel == PeerChannel::Changes {
             self.handler.on_disconnect(&from);
         }
     }
@@ -212,7 +211,7 @@ impl PeerPort {
 struct Responses {
     outbox: Outbox,
     in_flight: Cell<usize>,
-    waiters: RefCell<Sleepers>,
+    waiters: RefCell<WakerSet>,
 }
 
 impl Responses {

@@ -2,7 +2,7 @@
 //! delay what is known about the others.
 
 use super::hello::{Hello, LocalNode};
-use super::limits::{PROBE_EVERY, PROBE_RETRY};
+use super::limits::{PROBE_INTERVAL, PROBE_RETRY};
 use super::links::Links;
 use nacre_runtime::executor::{now, sleep};
 use nacre_storage::raft::runtime::spawn;
@@ -17,7 +17,7 @@ use std::time::Instant;
 pub struct Observation {
     pub outcome: Outcome,
     /// When that probe began.
-    pub probed: Instant,
+    pub probed_at: Instant,
     /// Since when the same process has responded, or probes have failed in the same way.
     pub since: Instant,
 }
@@ -49,28 +49,33 @@ impl Observation {
 pub type Observations = BTreeMap<String, Observation>;
 
 pub struct Prober {
-    me: Rc<LocalNode>,
+    local: Rc<LocalNode>,
     links: Rc<Links>,
     targets: RefCell<BTreeMap<String, Rc<RefCell<Observation>>>>,
 }
 
 impl Prober {
-    pub fn new(me: Rc<LocalNode>, links: Rc<Links>) -> Rc<Self> {
-        Rc::new(Self { me, links, targets: RefCell::default() })
+    pub fn new(local: Rc<LocalNode>, links: Rc<Links>) -> Rc<Self> {
+        Rc::new(Self { local, links, targets: RefCell::default() })
     }
 
     /// Sets the addresses to probe. This node's own is skipped.
     pub fn watch(&self, addresses: impl IntoIterator<Item = String>) {
         let addresses: BTreeSet<String> =
-            addresses.into_iter().filter(|address| *address != self.me.address).collect();
+            addresses.into_iter().filter(|address| *address != self.local.address).collect();
         let mut targets = self.targets.borrow_mut();
         targets.retain(|address, _| addresses.contains(address));
         for address in addresses {
             targets.entry(address.clone()).or_insert_with(|| {
                 let pending =
-                    Observation { outcome: Outcome::Pending, probed: now(), since: now() };
+                    Observation { outcome: Outcome::Pending, probed_at: now(), since: now() };
                 let target = Rc::new(RefCell::new(pending));
-                spawn(poll(self.me.clone(), self.links.clone(), address, Rc::downgrade(&target)));
+                spawn(poll(
+                    self.local.clone(),
+                    self.links.clone(),
+                    address,
+                    Rc::downgrade(&target),
+                ));
                 target
             });
         }
@@ -83,7 +88,7 @@ impl Prober {
 }
 
 async fn poll(
-    me: Rc<LocalNode>,
+    local: Rc<LocalNode>,
     links: Rc<Links>,
     address: String,
     target: Weak<RefCell<Observation>>,
@@ -104,14 +109,14 @@ async fn poll(
             (None, Some(ErrorKind::NotFound)) => Outcome::Unresolved,
             (None, _) => Outcome::Unreachable,
         };
-        let is_steady =
-            me.serves.get() && matches!(&outcome, Outcome::Responded(hello) if hello.serves);
+        let is_steady = local.is_serving.get()
+            && matches!(&outcome, Outcome::Responded(hello) if hello.is_serving);
         if let Some(target) = target.upgrade() {
             let mut last = target.borrow_mut();
             let since = if is_same(&last.outcome, &outcome) { last.since } else { now() };
-            *last = Observation { outcome, probed, since };
+            *last = Observation { outcome, probed_at: probed, since };
         }
-        sleep(if is_steady { PROBE_EVERY } else { PROBE_RETRY }).await;
+        sleep(if is_steady { PROBE_INTERVAL } else { PROBE_RETRY }).await;
     }
 }
 

@@ -25,12 +25,16 @@ pub fn resolve<'a>(
             *address != recorded && hello.is_some_and(|hello| hello.address == **address)
         });
         let elsewhere: Vec<(&String, &Observation)> = elsewhere.collect();
-        let home = observations.get(recorded);
-        let is_checked = |seen: &Observation| home.is_some_and(|home| home.probed > seen.since);
+        let at_recorded = observations.get(recorded);
+        let is_checked = |seen: &Observation| {
+            at_recorded.is_some_and(|at_recorded| at_recorded.probed_at > seen.since)
+        };
         // The process at the recorded address may be configured with another name for it.
         let running_at = match node == own.node {
             true => Some(own_address),
-            false => home.and_then(Observation::hello).filter(is_member).map(|of| &*of.address),
+            false => {
+                at_recorded.and_then(Observation::hello).filter(is_member).map(|of| &*of.address)
+            }
         };
         let address = match (running_at, &elsewhere[..]) {
             (Some(address), _) => {
@@ -41,7 +45,9 @@ pub fn resolve<'a>(
                 address
             }
             (None, [(address, _)]) if recorded == own_address => address,
-            (None, [(address, seen)]) if is_checked(seen) && home.is_some_and(is_vacated) => {
+            (None, [(address, seen)])
+                if is_checked(seen) && at_recorded.is_some_and(is_vacated) =>
+            {
                 address
             }
             (None, _) => recorded,
@@ -52,12 +58,14 @@ pub fn resolve<'a>(
 }
 
 /// Whether a member that did not respond at its recorded address can be considered gone from it.
-fn is_vacated(home: &Observation) -> bool {
-    match &home.outcome {
+fn is_vacated(recorded: &Observation) -> bool {
+    match &recorded.outcome {
         Outcome::Pending => false,
         Outcome::Responded(hello) => !hello.view.is_loading,
         Outcome::Down => true,
-        Outcome::Unresolved | Outcome::Unreachable => home.probed >= home.since + MOVE_TIMEOUT,
+        Outcome::Unresolved | Outcome::Unreachable => {
+            recorded.probed_at >= recorded.since + MOVE_TIMEOUT
+        }
     }
 }
 
@@ -75,8 +83,11 @@ mod tests {
         let at = |seconds| start + Duration::from_secs(seconds);
         let outcome = Outcome::Responded(Box::new(member("new", 2, 7)));
         let observations = Observations::from([
-            ("old".to_owned(), Observation { outcome: home, probed: at(probed_s), since: start }),
-            ("new".to_owned(), Observation { outcome, probed: at(1), since: at(1) }),
+            (
+                "old".to_owned(),
+                Observation { outcome: home, probed_at: at(probed_s), since: start },
+            ),
+            ("new".to_owned(), Observation { outcome, probed_at: at(1), since: at(1) }),
         ]);
         let own = (Identity { node: 1, cluster: 7 }, "own");
         let routes = resolve(own, [(1, "own"), (2, "old")].into_iter(), &observations);

@@ -26,7 +26,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// The beginning of an Ed25519 key in PKCS #8 (RFC 8410 7); its 32 bytes follow.
-const PKCS8_HEAD: [u8; 16] = [
+const PKCS8_PREFIX: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
 
@@ -74,7 +74,6 @@ impl PartialEq for Secret {
 
 impl Eq for Secret {}
 
-/// Why a string is not a valid cluster secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error(
@@ -89,9 +88,6 @@ pub enum SecretError {
 impl Secret {
     /// Parses a secret: one line, or two during rotation. This node presents the first and accepts
     /// both.
-    ///
-    /// # Errors
-    /// It is too short.
     pub fn read(text: &str) -> Result<Self, SecretError> {
         let lines: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
@@ -106,20 +102,20 @@ impl Secret {
     fn from_keys(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
         let accepted: Vec<Vec<u8>> = keys.iter().map(|key| key.cert[0].to_vec()).collect();
-        let same =
+        let verifier =
             Arc::new(SecretVerifier { accepted: accepted.clone(), provider: provider.clone() });
         let own = keys[0].clone();
         let mut client = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(same.clone())
+            .with_custom_certificate_verifier(verifier.clone())
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(
                 own.clone(),
             )));
         client.resumption = Resumption::disabled();
         let mut server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&version::TLS13])?
-            .with_client_cert_verifier(same)
+            .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(own)));
         server.send_tls13_tickets = 0;
         Ok(Self { client: Arc::new(client), server: Arc::new(server), keys: accepted })
@@ -129,7 +125,7 @@ impl Secret {
 fn derive_key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("any length");
     mac.update(PURPOSE);
-    let mut pkcs8 = PKCS8_HEAD.to_vec();
+    let mut pkcs8 = PKCS8_PREFIX.to_vec();
     pkcs8.extend_from_slice(&mac.finalize().into_bytes());
     let key = ring::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(pkcs8))?;
     let public = key.public_key().expect("Ed25519 keys have one").to_vec();

@@ -4,7 +4,7 @@ mod detached;
 
 pub use detached::{Detached, Io};
 
-use super::limits::{HANDSHAKE, NEXT_ADDRESS, READ_BYTES, TCP_USER_TIMEOUT};
+use super::limits::{HANDSHAKE_TIMEOUT, NEXT_ADDRESS_DELAY, READ_BYTES, TCP_USER_TIMEOUT};
 use super::secret::Secret;
 use bytes::BytesMut;
 use nacre_runtime::executor::{Pollable, connect, connect_any, resolve, sleep, with_timeout};
@@ -33,20 +33,20 @@ impl Stream {
             Ok(address) => vec![address],
             Err(_) => resolve(host.to_owned()).await.map_err(unresolved)?,
         };
-        connect_any(addresses, |to| Self::connect_to(to, secret), || sleep(NEXT_ADDRESS)).await
+        connect_any(addresses, |to| Self::connect_to(to, secret), || sleep(NEXT_ADDRESS_DELAY))
+            .await
     }
 
     async fn connect_to(address: SocketAddr, secret: &Secret) -> io::Result<Self> {
         let timed_out = || io::Error::from(ErrorKind::TimedOut);
-        let socket = with_timeout(HANDSHAKE, connect(address)).await.ok_or_else(timed_out)??;
+        let socket =
+            with_timeout(HANDSHAKE_TIMEOUT, connect(address)).await.ok_or_else(timed_out)??;
         // The name is not verified; only the key is.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let tls = ClientConnection::new(secret.client.clone(), name).map_err(io::Error::other)?;
         Self::establish(socket, tls.into()).await
     }
 
-    /// Accepts a connection.
-    ///
     /// # Errors
     /// The peer does not know the secret, speaks no TLS, or is too slow.
     pub async fn accept(socket: TcpStream, secret: &Secret) -> io::Result<Self> {
@@ -64,7 +64,7 @@ impl Stream {
         sockopt::set_tcp_keepintvl(tcp, Duration::from_secs(1))?;
         let stream = Self { socket, tls: RefCell::new(tls) };
         let timed_out = || io::Error::from(ErrorKind::TimedOut);
-        with_timeout(HANDSHAKE, stream.handshake()).await.ok_or_else(timed_out)??;
+        with_timeout(HANDSHAKE_TIMEOUT, stream.handshake()).await.ok_or_else(timed_out)??;
         Ok(stream)
     }
 
@@ -84,9 +84,6 @@ impl Stream {
     }
 
     /// Reads at least one byte and appends it to `bytes`.
-    ///
-    /// # Errors
-    /// The connection is closed or broken.
     pub async fn read(&self, bytes: &mut BytesMut) -> io::Result<()> {
         loop {
             let before = bytes.len();
@@ -102,15 +99,11 @@ impl Stream {
         }
     }
 
-    /// Sends all of `bytes`.
-    ///
-    /// # Errors
-    /// The connection is broken.
     pub async fn write(&self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             // rustls accepts only as much as its buffer holds.
-            let taken = self.tls.borrow_mut().writer().write(bytes)?;
-            bytes = &bytes[taken..];
+            let written = self.tls.borrow_mut().writer().write(bytes)?;
+            bytes = &bytes[written..];
             self.flush().await?;
         }
         Ok(())

@@ -2,15 +2,15 @@
 //! the inputs of the [assessment](nacre_shards::distro::assessment).
 
 use super::hello::{Hello, LocalNode};
-use super::limits::START_TIME;
+use super::limits::STARTUP_GRACE;
 use super::probe::{Observations, Outcome};
-use nacre_shards::distro::assessment::{Inbound, Response, Voter};
+use nacre_shards::distro::assessment::{Inbound, ProbeResponse, Voter};
 use nacre_storage::raft::Status;
 use std::fmt;
 use std::time::Instant;
 
 /// A point-in-time view of the cluster.
-pub struct Survey<'a> {
+pub struct ClusterSurvey<'a> {
     pub status: &'a Status,
     pub observations: &'a Observations,
     /// The configured member list.
@@ -49,7 +49,7 @@ impl fmt::Display for HistoryConflict {
 
 impl std::error::Error for HistoryConflict {}
 
-impl<'a> Survey<'a> {
+impl<'a> ClusterSurvey<'a> {
     /// The responding members of this cluster.
     pub fn peers(&self) -> impl Iterator<Item = &'a Hello> {
         let status = self.status;
@@ -99,7 +99,9 @@ impl<'a> Survey<'a> {
     /// The addresses of the members that respond but are not ready, and have had time to start.
     pub fn unready(&self, now: Instant) -> Vec<&'a str> {
         let has_started = |hello: &Hello| {
-            self.observations.get(&hello.address).is_some_and(|seen| now >= seen.since + START_TIME)
+            self.observations
+                .get(&hello.address)
+                .is_some_and(|seen| now >= seen.since + STARTUP_GRACE)
         };
         let unready = self.peers().filter(|hello| !hello.is_ready() && has_started(hello));
         unready.map(|hello| hello.address.as_str()).collect()
@@ -131,16 +133,15 @@ impl<'a> Survey<'a> {
     pub fn voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
         let voter = |node: u64| {
             let hello = self.peer(node);
-            let response =
-                hello.map(|of| Response { serves: of.serves, report: of.view.report.as_ref() });
-            Voter { node, inbound: inbound(node, hello.map(|of| of.incarnation)), response }
+            let response = hello
+                .map(|it| ProbeResponse { serves: it.is_serving, report: it.view.report.as_ref() });
+            Voter { node, inbound: inbound(node, hello.map(|it| it.incarnation)), response }
         };
         let members = self.status.members.iter();
         let others = members.filter(|(node, _, is_voter)| *is_voter && *node != self.status.node);
         others.map(|(node, ..)| voter(*node)).collect()
     }
 
-    /// The address of a member.
     pub fn address(&self, node: u64) -> Option<&'a str> {
         let member = self.status.members.iter().find(|(id, ..)| *id == node);
         member.map(|(_, address, _)| address.as_str())
@@ -159,11 +160,13 @@ impl<'a> Survey<'a> {
     }
 
     /// This member's recorded address, if another process with its id is running there.
-    pub fn original(&self, me: &LocalNode) -> Option<&'a str> {
+    pub fn original_address(&self, local: &LocalNode) -> Option<&'a str> {
         let (_, recorded, _) =
             self.status.members.iter().find(|(id, ..)| *id == self.status.node)?;
         let hello = self.observations.get(recorded)?.hello()?;
-        (hello.identity == me.identity.get() && hello.incarnation != me.incarnation && hello.serves)
+        (hello.identity == local.identity.get()
+            && hello.incarnation != local.incarnation
+            && hello.is_serving)
             .then_some(recorded)
     }
 
@@ -234,9 +237,9 @@ mod tests {
         let mut hello = member("c", 3, 7);
         (hello.view.voters, hello.view.membership_index) = (2, 5);
         let outcome = Outcome::Responded(Box::new(hello));
-        let seen = Observation { outcome, probed: now(), since: now() };
+        let seen = Observation { outcome, probed_at: now(), since: now() };
         let observations = Observations::from([("c".to_owned(), seen)]);
-        Survey { status: &status, observations: &observations, listed: &[] }.conflict()
+        ClusterSurvey { status: &status, observations: &observations, listed: &[] }.conflict()
     }
 
     #[test]

@@ -3,22 +3,21 @@
 use super::limits::{MESSAGE_BYTES_MAX, QUEUE_BYTES_MAX};
 use super::stream::Stream;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use nacre_storage::raft::runtime::Sleepers;
+use nacre_storage::raft::runtime::WakerSet;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::task::Poll;
 
-/// Bytes before each message.
-const HEAD_BYTES: usize = 8;
+const HEADER_BYTES: usize = 8;
 
 /// The send queue of a connection. One task drains it; others enqueue.
 #[derive(Debug, Default)]
 pub struct Outbox {
     queue: RefCell<VecDeque<(u32, Bytes)>>,
     bytes: Cell<usize>,
-    sender: RefCell<Sleepers>,
+    sender: RefCell<WakerSet>,
     is_closed: Cell<bool>,
 }
 
@@ -83,9 +82,8 @@ impl Outbox {
     }
 }
 
-/// Sends one message.
 pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> {
-    let mut bytes = Vec::with_capacity(HEAD_BYTES + message.len());
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + message.len());
     bytes.put_u32_le(message.len() as u32);
     bytes.put_u32_le(call);
     bytes.put_slice(message);
@@ -107,17 +105,17 @@ impl Reader {
     /// # Errors
     /// The connection is closed or broken, or the message is too long.
     pub async fn next(&mut self, stream: &Stream) -> io::Result<(u32, Bytes)> {
-        while self.0.len() < HEAD_BYTES {
+        while self.0.len() < HEADER_BYTES {
             stream.read(&mut self.0).await?;
         }
-        let mut head = &self.0[..HEAD_BYTES];
-        let (length, call) = (head.get_u32_le() as usize, head.get_u32_le());
+        let mut header = &self.0[..HEADER_BYTES];
+        let (length, call) = (header.get_u32_le() as usize, header.get_u32_le());
         if length > MESSAGE_BYTES_MAX {
-            let why =
+            let reason =
                 format!("the message of {length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}");
-            return Err(io::Error::new(ErrorKind::InvalidData, why));
+            return Err(io::Error::new(ErrorKind::InvalidData, reason));
         }
-        self.0.advance(HEAD_BYTES);
+        self.0.advance(HEADER_BYTES);
         while self.0.len() < length {
             stream.read(&mut self.0).await?;
         }

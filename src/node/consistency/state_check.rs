@@ -58,14 +58,14 @@ pub struct StateChecker {
 #[derive(Debug)]
 struct Round {
     index: u64,
-    own: Totals,
+    local: Totals,
     others: BTreeMap<u64, Totals>,
 }
 
 impl Round {
     /// Whether a quorum agrees on a digest that differs from this node's.
     fn is_contradicted(&self, roster: &Roster) -> bool {
-        self.others.values().filter(|digest| **digest != self.own).any(|digest| {
+        self.others.values().filter(|digest| **digest != self.local).any(|digest| {
             let agreeing = self.others.iter().filter(|(_, other)| *other == digest);
             roster.is_quorum(&agreeing.map(|(node, _)| *node).collect())
         })
@@ -75,9 +75,6 @@ impl Round {
 impl StateChecker {
     /// Takes the node out of service if an earlier run found that it has diverged. Returns whether
     /// it has.
-    ///
-    /// # Errors
-    /// The marker file cannot be read.
     pub fn restore(&self) -> io::Result<bool> {
         let is_marked = is_marked_diverged(&self.dir, self.group.identity())?;
         if is_marked {
@@ -96,7 +93,7 @@ impl StateChecker {
             sleep(pause).await;
             let Some((index, own)) = self.group.latest_digest() else { continue };
             current.take_if(|round| round.index != index);
-            let round = current.get_or_insert(Round { index, own, others: BTreeMap::new() });
+            let round = current.get_or_insert(Round { index, local: own, others: BTreeMap::new() });
             self.collect(round, &mut mismatched).await;
             let roster = self.group.roster();
             mismatched.retain(|node| roster.peers.contains_key(node));
@@ -119,11 +116,11 @@ impl StateChecker {
             if round.others.is_empty() {
                 self.metrics.inc(Counter::StateChecks);
             }
-            if digest == round.own {
+            if digest == round.local {
                 mismatched.remove(&node);
             } else if mismatched.insert(node) {
                 let differs = |table: &Table| {
-                    digest.0.get(&(*table as u8)) != round.own.0.get(&(*table as u8))
+                    digest.0.get(&(*table as u8)) != round.local.0.get(&(*table as u8))
                 };
                 tracing::error!(
                     target: "nacre::consistency::state_check",
@@ -154,9 +151,6 @@ impl StateChecker {
 }
 
 /// Whether the store in `dir` is marked as diverged.
-///
-/// # Errors
-/// The marker file cannot be read.
 pub fn is_marked_diverged(dir: &Path, identity: Identity) -> io::Result<bool> {
     match fs::read(dir.join(MARKER)) {
         // A marker with another cluster id predates a recovery, which made this data authoritative.
@@ -193,7 +187,7 @@ mod tests {
         let others = others.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let roster = Roster { peers: BTreeMap::new(), voters };
-        Round { index: 1, own: digest(0), others }.is_contradicted(&roster)
+        Round { index: 1, local: digest(0), others }.is_contradicted(&roster)
     }
 
     #[test]

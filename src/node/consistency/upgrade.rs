@@ -7,7 +7,6 @@ use nacre_storage::raft::{Group, Role};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Interval between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the cluster version is the highest that this node agrees to.

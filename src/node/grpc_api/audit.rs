@@ -5,7 +5,7 @@ use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Request};
 use nacre_runtime::heap;
-use nacre_shards::auth::{Action, Denial, Kind as Module, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind as Module};
 use nacre_shards::home::requests;
 use nacre_shards::message::Message;
 use std::net::IpAddr;

@@ -65,7 +65,7 @@ pub fn respond(
         CHECK => check(schema, message, serves),
         LIST => list(schema, serves),
         WATCH => match HealthCheckRequest::decode(message) {
-            Ok(request) if is_known(schema, &request.service) => {
+            Ok(request) if is_known_service(schema, &request.service) => {
                 StandardResponse::Push(health(serves))
             }
             Ok(_) => StandardResponse::Push(encoded(ServingStatus::ServiceUnknown)),
@@ -99,7 +99,7 @@ fn encoded(status: ServingStatus) -> Vec<u8> {
 
 fn check(schema: &Schema, message: &[u8], serves: bool) -> StandardResponse {
     match HealthCheckRequest::decode(message) {
-        Ok(request) if is_known(schema, &request.service) => {
+        Ok(request) if is_known_service(schema, &request.service) => {
             StandardResponse::Reply(health(serves))
         }
         Ok(request) => {
@@ -122,15 +122,16 @@ fn malformed(error: &DecodeError) -> StandardResponse {
 }
 
 /// The empty name stands for the server itself.
-fn is_known(schema: &Schema, service: &str) -> bool {
-    service.is_empty() || schema.services().iter().any(|known| known == service)
+fn is_known_service(schema: &Schema, service: &str) -> bool {
+    service.is_empty() || schema.services().iter().any(|name| name == service)
 }
 
 /// Parsed on first use, because most nodes never need it.
 fn schema(mode: FunctionMode) -> &'static Schema {
     static SCHEMAS: [OnceLock<Schema>; 3] = [const { OnceLock::new() }; 3];
     SCHEMAS[mode as usize].get_or_init(|| {
-        let mut schema = Schema::read(DESCRIPTORS).expect("the tests of nacre-proto read it");
+        let mut schema =
+            Schema::from_descriptors(DESCRIPTORS).expect("the tests of nacre-proto read it");
         schema.retain_services(|service| is_service_enabled(mode, service));
         schema
     })
@@ -158,14 +159,14 @@ mod tests {
             ("BiRequestStream", false, ServingStatus::NotServing),
         ] {
             let expected = HealthCheckResponse::new(status).encode_to_vec();
-            let said = respond(CHECK, &request(service), serves);
-            assert_eq!(said, StandardResponse::Reply(expected.clone()), "{service}");
+            let response = respond(CHECK, &request(service), serves);
+            assert_eq!(response, StandardResponse::Reply(expected.clone()), "{service}");
             assert_eq!(respond(WATCH, &request(service), serves), StandardResponse::Push(expected));
         }
         let unknown = HealthCheckResponse::new(ServingStatus::ServiceUnknown).encode_to_vec();
         assert_eq!(respond(WATCH, &request("no.Such"), true), StandardResponse::Push(unknown));
-        let said = respond(CHECK, &request("no.Such"), true);
-        assert!(matches!(said, StandardResponse::Fail(Status::NotFound, _)), "{said:?}");
+        let response = respond(CHECK, &request("no.Such"), true);
+        assert!(matches!(response, StandardResponse::Fail(Status::NotFound, _)), "{response:?}");
         assert!(matches!(
             respond(CHECK, &[0xff], true),
             StandardResponse::Fail(Status::Internal, _)

@@ -144,8 +144,8 @@ fn large_request<'a>(
     gate: AuthGate<'_>,
     view: &PayloadView<'a>,
 ) -> Unary<'a> {
-    if let Err(undecided) = gate.authenticate(view) {
-        return unauthorized(conn, stream, kind, view, undecided);
+    if let Err(error) = gate.authenticate(view) {
+        return unauthorized(conn, stream, kind, view, error);
     }
     let Some(_reservation) = heap::reserve(kind.parsed_bytes_max(view.body)) else {
         let code = Code::OverThreshold.number();
@@ -205,13 +205,13 @@ fn unauthorized<'a>(
     stream: u32,
     kind: Kind,
     view: &PayloadView<'_>,
-    undecided: AuthorizeError,
+    error: AuthorizeError,
 ) -> Unary<'a> {
-    match undecided {
+    match error {
         AuthorizeError::Denied(denial) => {
             Unary::Message(Message::Denied { conn, stream, kind, denial })
         }
-        AuthorizeError::NeedsPolicyCheck(questions) => Unary::NeedsPolicyCheck(questions),
+        AuthorizeError::NeedsPolicyCheck(checks) => Unary::NeedsPolicyCheck(checks),
         AuthorizeError::NeedsPasswordCheck => {
             let mut credentials = Credentials::default();
             view.headers().for_each(|(name, value)| credentials.add(name, value));

@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn the_algorithm_is_the_second_part_of_the_data_id() {
-        for (data_id, is) in [
+        for (data_id, expected) in [
             ("cipher-aes-app.yaml", true),
             ("cipher-aes", true),
             ("cipher-aes-", true),
@@ -118,7 +118,7 @@ mod tests {
             ("app-cipher-aes-", false),
             ("", false),
         ] {
-            assert_eq!(uses_encryption(data_id), is, "{data_id}");
+            assert_eq!(uses_encryption(data_id), expected, "{data_id}");
         }
     }
 
@@ -126,15 +126,16 @@ mod tests {
     fn only_cipher_data_ids_are_encrypted() {
         assert_eq!(encrypt("app", "text", None), None);
         assert_eq!(encrypt("cipher-aes-app", " \n", None), None);
-        let made = encrypt("cipher-aes-app", "text", None).unwrap();
-        assert_ne!(made.content, "text");
-        let read = |data_id, key| decrypted(data_id, key, Cow::Borrowed(&made.content));
-        assert_eq!(read("cipher-aes-app", &made.key), "text");
-        assert_eq!(read("app", &made.key), made.content);
-        assert_eq!(read("cipher-aes-app", ""), made.content);
-        let plain = decrypted("cipher-aes-app", &made.key, Cow::Borrowed("stored in plain text"));
+        let encrypted = encrypt("cipher-aes-app", "text", None).unwrap();
+        assert_ne!(encrypted.content, "text");
+        let read = |data_id, key| decrypted(data_id, key, Cow::Borrowed(&encrypted.content));
+        assert_eq!(read("cipher-aes-app", &encrypted.key), "text");
+        assert_eq!(read("app", &encrypted.key), encrypted.content);
+        assert_eq!(read("cipher-aes-app", ""), encrypted.content);
+        let plain =
+            decrypted("cipher-aes-app", &encrypted.key, Cow::Borrowed("stored in plain text"));
         assert_eq!(plain, "stored in plain text");
         let other = encrypt("cipher-aes-app", "text", None).unwrap();
-        assert_ne!(made.key, other.key);
+        assert_ne!(encrypted.key, other.key);
     }
 }

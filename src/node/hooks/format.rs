@@ -53,13 +53,13 @@ pub struct FormatError(pub Problem);
 /// Checks a content against its type. Types that are free text, and unknown ones, always pass.
 ///
 /// # Errors
-/// What is wrong, and where. A content that was not checked by the deadline does not pass.
+/// The content is malformed, or the check did not finish by the deadline.
 pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
     let checked = match config_type.trim() {
         "json" => json::check(content),
         "yaml" => yaml::check(content, deadline),
         "xml" => xml::check(content),
-        "html" => html(content),
+        "html" => check_html(content),
         "properties" => visit_properties(content, drop),
         _ => Ok(()),
     };
@@ -74,14 +74,14 @@ pub fn problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Pro
         "json" => first(json::check(content).and_then(|()| json::check_keys(content))),
         "yaml" => first(yaml::check(content, deadline)),
         "xml" => first(xml::check(content)),
-        "html" => first(html(content)),
+        "html" => first(check_html(content)),
         "toml" => toml::problems(content),
         "properties" => duplicate_keys(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
 }
 
-fn visit_properties(content: &str, visit: impl FnMut(properties::Line)) -> Result<(), Problem> {
+fn visit_properties(content: &str, visit: impl FnMut(properties::Property)) -> Result<(), Problem> {
     properties::for_each(content, visit).map_err(|bad| {
         // The only error is an escape without its digits.
         let is_bad = |text: &str, at: usize| {
@@ -103,7 +103,7 @@ fn line_of(content: &str, number: usize) -> &str {
 fn duplicate_keys(content: &str) -> Result<Vec<Problem>, Problem> {
     let (mut seen, mut problems) = (HashMap::new(), Vec::new());
     let (mut texts, mut consumed) = (content.lines(), 0);
-    visit_properties(content, |properties::Line { key, number, .. }| {
+    visit_properties(content, |properties::Property { key, first_line: number, .. }| {
         let first = seen.insert(key.clone(), number);
         let Some(first) = first.filter(|_| problems.len() < PROBLEMS_MAX) else { return };
         let text = texts.nth(number.saturating_sub(consumed + 1)).unwrap_or_default();
@@ -116,7 +116,7 @@ fn duplicate_keys(content: &str) -> Result<Vec<Problem>, Problem> {
 }
 
 /// Browsers read any text as HTML, so it only has to have one tag.
-fn html(content: &str) -> Result<(), Problem> {
+fn check_html(content: &str) -> Result<(), Problem> {
     let has_tag = content.split_once('<').is_some_and(|(_, rest)| rest.contains('>'));
     if has_tag { Ok(()) } else { Err(Problem::at(content, 0, "no tag found")) }
 }
@@ -126,13 +126,13 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn check(of_type: &str, content: &str) -> Result<(), String> {
-        super::check(of_type, content, Deadline::after(Duration::from_secs(60)))
+    fn check(config_type: &str, content: &str) -> Result<(), String> {
+        super::check(config_type, content, Deadline::after(Duration::from_secs(60)))
             .map_err(|error| error.to_string())
     }
 
-    fn problems(of_type: &str, content: &str) -> Vec<Problem> {
-        super::problems(of_type, content, Deadline::after(Duration::from_secs(60)))
+    fn problems(config_type: &str, content: &str) -> Vec<Problem> {
+        super::problems(config_type, content, Deadline::after(Duration::from_secs(60)))
     }
 
     #[test]
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn content_is_validated_by_type() {
-        for (of_type, good, bad) in [
+        for (config_type, good, bad) in [
             ("json", "{\"a\": [1, 2.5e3, null]}", "{\"a\": }"),
             ("json", " [\"\\u00e9\"]\n", "{} {}"),
             ("json", "17", "{'a': 1}"),
@@ -164,9 +164,9 @@ mod tests {
             ("html", "<p>half open", "no tag > here <"),
             ("properties", "a=1\nb : \\u00e9\n# c", "a=\\u12"),
         ] {
-            assert_eq!(check(of_type, good), Ok(()), "{of_type}: {good}");
-            let why = check(of_type, bad).expect_err(bad);
-            assert!(why.starts_with("content of publish content is not consistent"), "{why}");
+            assert_eq!(check(config_type, good), Ok(()), "{config_type}: {good}");
+            let error = check(config_type, bad).expect_err(bad);
+            assert!(error.starts_with("content of publish content is not consistent"), "{error}");
         }
         for free in ["text", "toml", "unset", "", "ini"] {
             assert_eq!(check(free, "{ <"), Ok(()), "{free}");
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn problems_report_line_and_column() {
-        for (of_type, content, line, column, why) in [
+        for (config_type, content, line, column, expected) in [
             ("json", "{\n  \"é\": }", 2, 8, "expected value"),
             (
                 "json",
@@ -196,13 +196,13 @@ mod tests {
             ("toml", "a = 1\n[\"é\"]\nb = x\n", 3, 5, "quoted"),
             ("html", "no tag", 1, 1, "no tag"),
         ] {
-            let found = problems(of_type, content);
-            let [problem] = &found[..] else { panic!("{of_type} {content}: {found:?}") };
-            assert_eq!((problem.line, problem.column), (line, column), "{of_type}: {problem}");
-            assert!(problem.reason.contains(why), "{of_type}: {problem}");
+            let found = problems(config_type, content);
+            let [problem] = &found[..] else { panic!("{config_type} {content}: {found:?}") };
+            assert_eq!((problem.line, problem.column), (line, column), "{config_type}: {problem}");
+            assert!(problem.reason.contains(expected), "{config_type}: {problem}");
         }
-        let refused = check("json", "{\n  \"a\": }").unwrap_err();
-        assert!(refused.ends_with("expected value at line 2 column 8"), "{refused}");
+        let error = check("json", "{\n  \"a\": }").unwrap_err();
+        assert!(error.ends_with("expected value at line 2 column 8"), "{error}");
     }
 
     #[test]
@@ -233,10 +233,11 @@ mod tests {
 
     /// Comparing each attribute with all others would take hours.
     #[test]
-    fn wide_contents_are_read_quickly() {
+    fn many_xml_attributes_are_checked_quickly() {
         let attributes: String = (0..200_000).map(|number| format!(" a{number}=''")).collect();
         assert_eq!(check("xml", &format!("<a{attributes}/>")), Ok(()));
-        let why = check("xml", &format!("<a{attributes} a7=''/>")).expect_err("a7 is there twice");
-        assert!(why.contains("line 1"), "{why}");
+        let error =
+            check("xml", &format!("<a{attributes} a7=''/>")).expect_err("a7 is there twice");
+        assert!(error.contains("line 1"), "{error}");
     }
 }

@@ -23,9 +23,6 @@ type Request = ConfigPublishRequest<'static>;
 
 impl Plugins {
     /// Checks the format of the content, then encrypts it if the dataId selects encryption.
-    ///
-    /// # Errors
-    /// The content does not have the format of its type.
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
         let has_key = request.addition.get(KEY).is_some_and(|key| !key.trim().is_empty());
         // Content encrypted by the client cannot be inspected, and is stored unchanged.
@@ -43,9 +40,6 @@ impl Plugins {
 
     /// [`Plugins::prepare`] for each publish of a batch. As for a single write, the base of an
     /// encrypted config may be the MD5 of its plain text.
-    ///
-    /// # Errors
-    /// The first content that does not have the format of its type.
     pub async fn prepare_batch(
         &self,
         tables: &Tables,
@@ -58,7 +52,7 @@ impl Plugins {
             }
             if item.action == BatchAction::Publish {
                 let prepared = self.prepare(tables, &mut item.request).await;
-                prepared.map_err(|refused| item.annotate(refused))?;
+                prepared.map_err(|error| item.annotate(error))?;
                 // Small contents are checked on this core, which has other clients.
                 futures_lite::future::yield_now().await;
             }
@@ -111,7 +105,7 @@ fn entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
         group: request.group.as_deref()?,
         namespace: if tenant.is_empty() { PUBLIC } else { tenant },
     };
-    if name.fits() { tables.get(name) } else { None }
+    if name.is_valid() { tables.get(name) } else { None }
 }
 
 /// The variant that the request replaces.

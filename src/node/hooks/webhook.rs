@@ -15,7 +15,6 @@ pub use queue::{FILE, Queue, load_backlog};
 pub use sender::run;
 pub use sign::Secret;
 
-/// The settings of the webhook.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     pub address: Address,

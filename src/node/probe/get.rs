@@ -8,14 +8,13 @@ use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 
 /// The position of the code in a status line: `HTTP/1.1 200 `.
-const CODE_AT: usize = 9;
+const CODE_OFFSET: usize = 9;
 /// Bytes needed to parse the status: up to the code and its delimiter.
-const STATUS_PREFIX_BYTES: usize = CODE_AT + 4;
+const STATUS_PREFIX_BYTES: usize = CODE_OFFSET + 4;
 
-/// The bytes of the request.
 fn request(to: SocketAddr, get: &Get) -> Vec<u8> {
-    let own = to.to_string();
-    let host = get.host.as_deref().unwrap_or(&own);
+    let default_host = to.to_string();
+    let host = get.host.as_deref().unwrap_or(&default_host);
     let Get { path, headers, .. } = get;
     format!(
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: nacre-health-check\r\n\
@@ -43,7 +42,7 @@ pub(super) async fn status(
         }
     }
     let digit = |at: usize| u16::from(start[at] - b'0');
-    Ok((digit(CODE_AT) * 100 + digit(CODE_AT + 1) * 10 + digit(CODE_AT + 2), filled))
+    Ok((digit(CODE_OFFSET) * 100 + digit(CODE_OFFSET + 1) * 10 + digit(CODE_OFFSET + 2), filled))
 }
 
 /// True if this is a valid prefix of an HTTP/1 response.
@@ -81,13 +80,13 @@ pub(super) async fn send(peer: &Peer, mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) async fn read(peer: &Peer, into: &mut [u8]) -> io::Result<usize> {
+pub(super) async fn read(peer: &Peer, buffer: &mut [u8]) -> io::Result<usize> {
     loop {
-        match peer.get_ref().read(into) {
+        match peer.get_ref().read(buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 peer.readable().await?;
             }
-            done => return done,
+            result => return result,
         }
     }
 }

@@ -24,5 +24,4 @@ pub const GRPC_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 /// the peer's write does not fail.
 pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
-/// Bytes read at a time.
 pub const READ_BYTES: usize = 1_024;

@@ -15,7 +15,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::IpAddr;
 
 /// Packet header: three bytes of length and one of sequence number.
-const HEAD_BYTES: usize = 4;
+const HEADER_BYTES: usize = 4;
 
 /// Capability flags of the protocol.
 const LONG_PASSWORD: u32 = 1;
@@ -48,7 +48,6 @@ const ERROR: u8 = 0xFF;
 /// With [`END`] a packet is shorter than this; a longer one is a row.
 const END_BYTES_MAX: usize = 9;
 
-/// The protocol state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Greeting,
@@ -69,30 +68,29 @@ pub(super) struct Session<'a> {
     nonce: Vec<u8>,
     /// Decrypted input that is not parsed yet.
     input: Vec<u8>,
-    /// Total bytes received.
-    read: usize,
+    bytes_read: usize,
     tls: Option<Box<ClientConnection>>,
 }
 
 impl<'a> Session<'a> {
     pub fn new(to: IpAddr, query: &'a Query) -> Self {
         let (nonce, input) = (Vec::new(), Vec::new());
-        Self { query, to, stage: Stage::Greeting, nonce, input, read: 0, tls: None }
+        Self { query, to, stage: Stage::Greeting, nonce, input, bytes_read: 0, tls: None }
     }
 
     /// Handles all complete packets. Replies are appended to `output`.
     fn handle_packets(&mut self, output: &mut Output) -> Option<ProbeOutcome> {
         let input = std::mem::take(&mut self.input);
         let mut rest = &input[..];
-        while let Some([a, b, c, number]) = rest.first_chunk::<HEAD_BYTES>() {
+        while let Some([a, b, c, number]) = rest.first_chunk::<HEADER_BYTES>() {
             let bytes = usize::from(*a) | usize::from(*b) << 8 | usize::from(*c) << 16;
-            let Some(packet) = rest.get(HEAD_BYTES..HEAD_BYTES + bytes) else { break };
-            rest = &rest[HEAD_BYTES + bytes..];
-            output.number = number.wrapping_add(1);
+            let Some(packet) = rest.get(HEADER_BYTES..HEADER_BYTES + bytes) else { break };
+            rest = &rest[HEADER_BYTES + bytes..];
+            output.sequence = number.wrapping_add(1);
             if let Err(outcome) = self.handle_packet(packet, output) {
                 return Some(outcome);
             }
-            if output.plain > 0 && !rest.is_empty() {
+            if output.plaintext_len > 0 && !rest.is_empty() {
                 // Plaintext before the TLS handshake could have been injected.
                 return Some(ProbeOutcome::Failed);
             }
@@ -158,12 +156,12 @@ impl<'a> Session<'a> {
             LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | capabilities & PLUGIN_AUTH;
         if capabilities & TLS != 0 {
             flags |= TLS;
-            output.packet(&head(flags));
+            output.packet(&login_prefix(flags));
             self.tls = Some(Box::new(handshake(self.to)?));
-            output.plain = output.bytes.len();
+            output.plaintext_len = output.bytes.len();
         }
         let response = self.scramble(plugin)?;
-        let mut login = head(flags);
+        let mut login = login_prefix(flags);
         login.extend_from_slice(self.query.user.as_bytes());
         login.extend_from_slice(&[0, response.len() as u8]);
         login.extend_from_slice(&response);
@@ -203,7 +201,7 @@ impl<'a> Session<'a> {
     ) -> Result<(), ProbeOutcome> {
         match first {
             OK => {
-                output.number = 0;
+                output.sequence = 0;
                 output.packet(&[&[QUERY], self.query.command.as_bytes()].concat());
                 self.stage = Stage::Response;
             }
@@ -247,29 +245,29 @@ impl<'a> Session<'a> {
 
 impl Protocol for Session<'_> {
     fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome> {
-        self.read += bytes.len();
+        self.bytes_read += bytes.len();
         if self.decrypt(bytes).is_err() {
             return Some(ProbeOutcome::Failed);
         }
         let mut output = Output::default();
         let mut outcome = self.handle_packets(&mut output);
-        if outcome.is_none() && self.read > QUERY_RESPONSE_BYTES_MAX {
+        if outcome.is_none() && self.bytes_read > QUERY_RESPONSE_BYTES_MAX {
             outcome = Some(match self.stage {
                 Stage::Rows(_) => ProbeOutcome::Passed,
                 _ => ProbeOutcome::Failed,
             });
         }
         if outcome.is_some() {
-            output.number = 0;
+            output.sequence = 0;
             output.packet(&[QUIT]);
         }
         let Some(tls) = &mut self.tls else {
             out.append(&mut output.bytes);
             return outcome;
         };
-        out.extend_from_slice(&output.bytes[..output.plain]);
+        out.extend_from_slice(&output.bytes[..output.plaintext_len]);
         // rustls buffers this until the handshake completes.
-        let encrypted = tls.writer().write_all(&output.bytes[output.plain..]);
+        let encrypted = tls.writer().write_all(&output.bytes[output.plaintext_len..]);
         while tls.wants_write() {
             if tls.write_tls(out).is_err() {
                 return Some(ProbeOutcome::Failed);
@@ -284,22 +282,22 @@ impl Protocol for Session<'_> {
 struct Output {
     bytes: Vec<u8>,
     /// Length of the prefix that is sent in plaintext, before TLS starts.
-    plain: usize,
-    /// The number of the next packet.
-    number: u8,
+    plaintext_len: usize,
+    /// The sequence number of the next packet.
+    sequence: u8,
 }
 
 impl Output {
     fn packet(&mut self, payload: &[u8]) {
         let [a, b, c, ..] = (payload.len() as u32).to_le_bytes();
-        self.bytes.extend_from_slice(&[a, b, c, self.number]);
+        self.bytes.extend_from_slice(&[a, b, c, self.sequence]);
         self.bytes.extend_from_slice(payload);
-        self.number = self.number.wrapping_add(1);
+        self.sequence = self.sequence.wrapping_add(1);
     }
 }
 
 /// The fixed prefix of the handshake response. Sent alone, it is the SSL request.
-fn head(flags: u32) -> Vec<u8> {
+fn login_prefix(flags: u32) -> Vec<u8> {
     let mut head = flags.to_le_bytes().to_vec();
     head.extend_from_slice(&PACKET_BYTES_MAX.to_le_bytes());
     head.push(UTF8MB4);

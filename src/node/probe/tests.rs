@@ -94,9 +94,9 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
         (b"HTTP/1.1 200", ProbeOutcome::Failed),
         (b"", ProbeOutcome::Failed),
     ];
-    for (answer, outcome) in table {
-        let shown = String::from_utf8_lossy(answer);
-        assert_eq!(check(responding(answer), get()), *outcome, "{shown}");
+    for (response, outcome) in table {
+        let text = String::from_utf8_lossy(response);
+        assert_eq!(check(responding(response), get()), *outcome, "{text}");
     }
 }
 
@@ -129,15 +129,15 @@ fn hanging_or_slow_peer_times_out() {
     assert_eq!(check(hangs, get()), ProbeOutcome::TimedOut);
     // Sends one byte at a time and never the whole line, while the check reads.
     let drips = peer(|mut stream| {
-        let (tell, told) = sync_channel::<()>(1);
+        let (sender, receiver) = sync_channel::<()>(1);
         let step = std::time::Duration::from_millis(60);
         for byte in b"HTTP/1.1 200 OK" {
-            let _ = told.recv_timeout(step);
+            let _ = receiver.recv_timeout(step);
             if stream.write_all(&[*byte]).is_err() {
                 break;
             }
         }
-        drop(tell);
+        drop(sender);
     });
     assert_eq!(check(drips, get()), ProbeOutcome::TimedOut);
 }
@@ -191,18 +191,18 @@ fn every_probe_has_one_outcome() {
     const PROBES: usize = 200;
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let open = listener.local_addr().unwrap();
-    let (shut, _held) = closed();
+    let (closed_port, _held) = closed();
     let outcomes = run(move || async move {
         let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
         for slot in 0..PROBES as u32 {
-            let ticket = ProbeId { slot, generation: 1 };
-            let to = if slot % 2 == 0 { open } else { shut };
-            prober.start(Check { id: ticket, to, probe: Probe::Connect });
+            let id = ProbeId { slot, generation: 1 };
+            let to = if slot % 2 == 0 { open } else { closed_port };
+            prober.start(Check { id, to, probe: Probe::Connect });
         }
         let mut outcomes = Vec::new();
         while outcomes.len() < PROBES {
             match prober.take() {
-                Some((ticket, outcome)) => outcomes.push((ticket, outcome)),
+                Some((id, outcome)) => outcomes.push((id, outcome)),
                 None => executor::sleep(std::time::Duration::from_millis(1)).await,
             }
         }

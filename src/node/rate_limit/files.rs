@@ -70,19 +70,18 @@ struct ConnectionFile {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ConnectionRule {
     max: i64,
-    watched: Vec<IpAddr>,
+    monitored: Vec<IpAddr>,
     /// List entries that are not IP addresses.
-    unknown: Vec<String>,
+    invalid: Vec<String>,
 }
 
 impl ConnectionRule {
     fn apply(self, limits: &RateLimits) {
         limits.set_connections(self.max);
-        limits.watched.set(self.watched);
+        limits.monitored.set(self.monitored);
     }
 }
 
-/// Why a rule was not applied.
 #[derive(Debug, thiserror::Error)]
 pub enum RuleError {
     #[error(transparent)]
@@ -130,7 +129,7 @@ pub fn put(
         }
         RuleTarget::Connections => {
             let rule = connection_rule(text)?;
-            if let Some(unknown) = rule.unknown.first() {
+            if let Some(unknown) = rule.invalid.first() {
                 return Err(RuleError::Address(unknown.clone()));
             }
             save()?;
@@ -140,7 +139,6 @@ pub fn put(
     Ok(())
 }
 
-/// No limit.
 fn none() -> i64 {
     -1
 }
@@ -163,7 +161,6 @@ fn parse<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
 }
 
 impl RuleFiles {
-    /// The rules in a directory.
     pub fn new(directory: &Path, limits: Arc<RateLimits>) -> Self {
         let directory = directory.to_owned();
         Self { directory, limits, loaded: HashMap::new(), reloaded_at: now() }
@@ -183,7 +180,7 @@ impl RuleFiles {
         let limits = Arc::clone(&self.limits);
         let path = RuleTarget::Connections.path(&self.directory);
         self.reload_file(path.clone(), connection_rule, |rule| {
-            if let Some(unknown) = rule.unknown.first() {
+            if let Some(unknown) = rule.invalid.first() {
                 let shown = path.display();
                 tracing::warn!(
                     target: "nacre::plugins::limits::files",
@@ -215,11 +212,11 @@ impl RuleFiles {
                 apply(rule);
                 tracing::info!(target: "nacre::start", file = %shown, "loaded a rate limit rule");
             }
-            Err(why) => {
+            Err(cause) => {
                 tracing::warn!(
                     target: "nacre::plugins::limits::files",
                     file = %shown,
-                    error = %why,
+                    error = %cause,
                     "failed to load the rule; keeping the previous one"
                 )
             }
@@ -272,7 +269,7 @@ fn point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
 
 fn connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
     if text.is_empty() {
-        return Ok(ConnectionRule { max: none(), watched: Vec::new(), unknown: Vec::new() });
+        return Ok(ConnectionRule { max: none(), monitored: Vec::new(), invalid: Vec::new() });
     }
     let file: ConnectionFile = parse(text)?;
     let (mut watched, mut unknown) = (Vec::new(), Vec::new());
@@ -282,7 +279,7 @@ fn connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
             Err(_) => unknown.push(text),
         }
     }
-    Ok(ConnectionRule { max: file.count_limit, watched, unknown })
+    Ok(ConnectionRule { max: file.count_limit, monitored: watched, invalid: unknown })
 }
 
 #[cfg(test)]
@@ -307,8 +304,8 @@ mod tests {
         }
         let rule = |max, watched: &[&str], unknown: &[&str]| ConnectionRule {
             max,
-            watched: watched.iter().map(|text| text.parse().unwrap()).collect(),
-            unknown: unknown.iter().map(|text| (*text).to_owned()).collect(),
+            monitored: watched.iter().map(|text| text.parse().unwrap()).collect(),
+            invalid: unknown.iter().map(|text| (*text).to_owned()).collect(),
         };
         for (text, expected) in [
             ("", rule(-1, &[], &[])),
@@ -351,8 +348,8 @@ mod tests {
         assert_eq!(limits.statuses()[0].rule, rule);
         // A rejected rule changes nothing.
         put(&dir, &limits, publish, "{").unwrap_err();
-        let why = put(&dir, &limits, RuleTarget::Connections, r#"{"monitorIpList":["me"]}"#);
-        assert!(why.unwrap_err().to_string().contains("'me' is not an IP address"));
+        let result = put(&dir, &limits, RuleTarget::Connections, r#"{"monitorIpList":["me"]}"#);
+        assert!(result.unwrap_err().to_string().contains("'me' is not an IP address"));
         put(&dir, &limits, RuleTarget::Connections, r#"{"countLimit":9}"#).unwrap();
         let next = Arc::new(RateLimits::default());
         RuleFiles::new(&dir, Arc::clone(&next)).reload();

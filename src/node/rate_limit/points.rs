@@ -18,7 +18,6 @@ macro_rules! points {
                 NAMES[self as usize]
             }
 
-            /// The point of this name.
             pub fn named(name: &str) -> Option<Self> {
                 Self::ALL.iter().copied().find(|point| point.name() == name)
             }

@@ -2,7 +2,7 @@
 //! (`wire/plugins.md` 7.2). Config contents are omitted.
 
 use crate::audit;
-use crate::telemetry::tally::SharedCounter;
+use crate::telemetry::shared_counter::SharedCounter;
 use arc_swap::ArcSwap;
 use serde::Deserialize;
 use std::fmt::Display;
@@ -58,7 +58,6 @@ impl MonitoredClients {
         self.addresses.load_full()
     }
 
-    /// Whether this client is monitored.
     #[inline]
     pub fn contains(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
         self.is_on.load(Ordering::Relaxed)
@@ -68,16 +67,17 @@ impl MonitoredClients {
     /// Logs a gRPC message.
     pub fn log_message(
         &self,
-        way: MessageDirection,
+        direction: MessageDirection,
         connection: &str,
         kind: &str,
         json: &[u8],
         now_ms: u64,
     ) {
         if self.try_acquire(now_ms) {
-            let way = if matches!(way, MessageDirection::Received) { "received" } else { "sent" };
+            let direction =
+                if matches!(direction, MessageDirection::Received) { "received" } else { "sent" };
             let named = Names::from_json(json).format();
-            tracing::info!(target: "nacre::watched", connection, %named, "{way} {kind}");
+            tracing::info!(target: "nacre::watched", connection, %named, "{direction} {kind}");
         }
     }
 
@@ -85,14 +85,14 @@ impl MonitoredClients {
     pub fn log_request<'a>(
         &self,
         client: IpAddr,
-        what: impl Display,
+        route: impl Display,
         named: impl IntoIterator<Item = (&'a str, &'a str)>,
         status: u16,
         now_ms: u64,
     ) {
         if self.try_acquire(now_ms) {
             let named = audit::format_params(named);
-            tracing::info!(target: "nacre::watched", %client, %named, status, "{what}");
+            tracing::info!(target: "nacre::watched", %client, %named, status, "{route}");
         }
     }
 

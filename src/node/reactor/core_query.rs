@@ -27,7 +27,6 @@ impl CoreQuery {
         Self { shard_client, map: CoreMap { cores } }
     }
 
-    /// All cores of the node.
     pub fn cores(&self) -> impl Iterator<Item = Core> + use<> {
         (0..self.map.cores).map(Core)
     }
@@ -38,15 +37,15 @@ impl CoreQuery {
     }
 
     /// Queries one core; `None` on timeout.
-    pub async fn inspect(&self, core: Core, look: Inspection) -> Option<InspectionReply> {
-        let call = Call::Inspection { core, query: Box::new(look) };
+    pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
+        let call = Call::Inspection { core, query: Box::new(inspection) };
         let response = async { Some(self.shard_client.call(call).await) };
         let timeout = async {
             executor::sleep(QUERY_TIMEOUT).await;
             None
         };
         match future::or(response, timeout).await {
-            Some(CallResult::InspectionReply(seen)) => Some(*seen),
+            Some(CallResult::InspectionReply(reply)) => Some(*reply),
             _ => None,
         }
     }

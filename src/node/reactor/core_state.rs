@@ -2,8 +2,8 @@
 //! into bytes.
 
 use super::datagram::Datagrams;
+use super::deferred::{CallDecision, DeferredCall, DeferredCalls, read_rejection};
 use super::delayed::DelayedReplies;
-use super::held::{CallDecision, DeferredCall, DeferredCalls, read_rejection};
 use super::incoming::{Arrival, Incoming, Postponed, UNKNOWN_PEER};
 use super::link::{Link, Links, conn_key};
 use super::node::Node;
@@ -23,7 +23,7 @@ use nacre_runtime::engine::{CloseCause, Closing, Handler, Sends, Socket};
 use nacre_runtime::heap;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, Home};
-use nacre_shards::limits::ENTRIES_KEPT;
+use nacre_shards::limits::RETAINED_CAPACITY;
 use nacre_shards::message::effect::{CloseReason, Effects};
 use nacre_shards::message::lock::LockCall;
 use nacre_shards::message::waiter::Waiter;
@@ -51,11 +51,11 @@ pub struct Outgoing {
 impl Outgoing {
     /// Releases the capacity that a burst needed. Call it when everything has been sent.
     pub fn shrink(&mut self) {
-        self.requests.shrink_to(ENTRIES_KEPT);
-        self.replies.shrink_to(ENTRIES_KEPT);
-        self.proposals.shrink_to(ENTRIES_KEPT);
-        self.state_reads.shrink_to(ENTRIES_KEPT);
-        self.lock_calls.shrink_to(ENTRIES_KEPT);
+        self.requests.shrink_to(RETAINED_CAPACITY);
+        self.replies.shrink_to(RETAINED_CAPACITY);
+        self.proposals.shrink_to(RETAINED_CAPACITY);
+        self.state_reads.shrink_to(RETAINED_CAPACITY);
+        self.lock_calls.shrink_to(RETAINED_CAPACITY);
     }
 }
 
@@ -64,10 +64,9 @@ impl Outgoing {
 pub struct CoreHandles {
     /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
-    /// Authenticates requests.
     pub authenticator: Authenticator,
     /// Calls that wait for authentication, authorization or the read barrier.
-    pub held: DeferredCalls,
+    pub deferred: DeferredCalls,
     /// Runs health checks against instances.
     pub prober: Prober,
     /// gRPC calls that are handled by tasks.
@@ -83,9 +82,8 @@ pub struct CoreState {
     pub outgoing: Outgoing,
     /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
-    /// Authenticates requests.
     pub authenticator: Authenticator,
-    pub held: DeferredCalls,
+    pub deferred: DeferredCalls,
     /// Runs health checks against instances.
     pub prober: Prober,
     pub task_calls: TaskCalls,
@@ -111,12 +109,11 @@ pub struct CoreState {
 }
 
 impl CoreState {
-    /// The state of a core without connections.
     pub fn new(
         home: Home,
         shard: Shard,
         codec: grpc::Codec,
-        CoreHandles { shard_client, authenticator, held, prober, task_calls }: CoreHandles,
+        CoreHandles { shard_client, authenticator, deferred: held, prober, task_calls }: CoreHandles,
         mut clock: Clock,
         metrics: metrics::Core,
         node: Arc<Node>,
@@ -130,7 +127,7 @@ impl CoreState {
             outgoing: Outgoing::default(),
             shard_client,
             authenticator,
-            held,
+            deferred: held,
             prober,
             task_calls,
             datagrams: None,
@@ -159,12 +156,12 @@ impl CoreState {
 
     /// Resumes deferred calls that have a decision. Returns their number.
     pub fn resume_deferred(&mut self, sends: &mut Sends) -> usize {
-        let mut taken = self.authenticator.collect();
-        while let Some((held, decision)) = self.held.take() {
-            taken += 1;
+        let mut resumed = self.authenticator.wake_tasks();
+        while let Some((call, decision)) = self.deferred.take() {
+            resumed += 1;
             let gate = match &decision {
                 CallDecision::ReadFailed(error) => {
-                    self.effects.push(read_rejection(held.conn, held.stream, *error));
+                    self.effects.push(read_rejection(call.conn, call.stream, *error));
                     self.run_effects(sends);
                     continue;
                 }
@@ -177,31 +174,37 @@ impl CoreState {
                 }
                 CallDecision::Denied(denial) => AuthGate::Denied(*denial),
             };
-            let (conn, stream, started) = (held.conn, held.stream, self.shard.started());
+            let (conn, stream, started) = (call.conn, call.stream, self.shard.started());
             let mode = self.shard.function_mode();
-            let message = match unary::translate(conn, stream, started, mode, gate, &held.bytes) {
-                (kind, Unary::Message(message)) => match self.held.barrier_for(kind, &message) {
-                    Some(barrier) if !matches!(decision, CallDecision::Linearized(_)) => {
-                        let held = DeferredCall { conn, stream, bytes: held.bytes.clone() };
-                        let consulted = match decision {
-                            CallDecision::PolicyChecked(decisions) => Some(decisions),
-                            _ => None,
-                        };
-                        self.effects.list.extend(self.held.linearize(&barrier, held, consulted));
-                        self.run_effects(sends);
-                        continue;
+            let message = match unary::translate(conn, stream, started, mode, gate, &call.bytes) {
+                (kind, Unary::Message(message)) => {
+                    match self.deferred.barrier_for(kind, &message) {
+                        Some(barrier) if !matches!(decision, CallDecision::Linearized(_)) => {
+                            let call = DeferredCall { conn, stream, bytes: call.bytes.clone() };
+                            let policy_decisions = match decision {
+                                CallDecision::PolicyChecked(decisions) => Some(decisions),
+                                _ => None,
+                            };
+                            self.effects.list.extend(self.deferred.linearize(
+                                &barrier,
+                                call,
+                                policy_decisions,
+                            ));
+                            self.run_effects(sends);
+                            continue;
+                        }
+                        _ => message,
                     }
-                    _ => message,
-                },
+                }
                 (kind, Unary::Subscription(claims, message)) => {
                     let user = unary::user_message(conn, kind, &claims);
                     self.shard.handle(self.now, user, &mut self.effects);
                     message
                 }
-                (kind, Unary::NeedsPolicyCheck(questions)) => {
+                (kind, Unary::NeedsPolicyCheck(checks)) => {
                     let from = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
-                    let held = DeferredCall { conn, stream, bytes: held.bytes.clone() };
-                    if self.held.check_policy(&self.authenticator, questions, from, held) {
+                    let call = DeferredCall { conn, stream, bytes: call.bytes.clone() };
+                    if self.deferred.check_policy(&self.authenticator, checks, from, call) {
                         continue;
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
@@ -211,14 +214,14 @@ impl CoreState {
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
-            if let Some(request) = audit::request(&self.authenticator, &held.bytes, &message, peer)
+            if let Some(request) = audit::request(&self.authenticator, &call.bytes, &message, peer)
             {
                 self.shard_client.audit().begin_sdk_call(conn, stream, request, self.now.tick_ms);
             }
             self.shard.handle(self.now, message, &mut self.effects);
             self.run_effects(sends);
         }
-        taken
+        resumed
     }
 
     /// Runs the shard's due timers.
@@ -244,8 +247,8 @@ impl CoreState {
     }
 
     /// Sends pending pushes and changes, as far as the channels have capacity.
-    pub fn drain(&mut self, sends: &mut Sends, room: DrainLimits<'_>) {
-        self.shard.drain(self.now, room, &mut self.effects);
+    pub fn drain(&mut self, sends: &mut Sends, limits: DrainLimits<'_>) {
+        self.shard.drain(self.now, limits, &mut self.effects);
         self.run_effects(sends);
     }
 
@@ -291,9 +294,9 @@ impl CoreState {
             effects: &mut self.effects,
             arrivals: &mut self.arrivals,
             calls: &mut link.calls,
-            pushes_on: &mut link.push_stream,
+            push_stream: &mut link.push_stream,
             authenticator: &self.authenticator,
-            held: &self.held,
+            deferred: &self.deferred,
             postponed: &mut self.postponed,
             reflection: self.node.reflection,
             limits: &self.node.limits,
@@ -491,15 +494,17 @@ mod tests {
     #[test]
     fn shrink_releases_burst_capacity() {
         let mut outgoing = Outgoing::default();
-        outgoing.replies.extend((0..100 * ENTRIES_KEPT).map(|_| (Core(1), CoreReply::Confirmed)));
+        outgoing
+            .replies
+            .extend((0..100 * RETAINED_CAPACITY).map(|_| (Core(1), CoreReply::Confirmed)));
         outgoing.replies.clear();
         outgoing.shrink();
-        assert!(outgoing.replies.capacity() <= ENTRIES_KEPT);
-        outgoing.replies.extend((0..ENTRIES_KEPT).map(|_| (Core(1), CoreReply::Confirmed)));
-        let room = outgoing.replies.as_ptr();
+        assert!(outgoing.replies.capacity() <= RETAINED_CAPACITY);
+        outgoing.replies.extend((0..RETAINED_CAPACITY).map(|_| (Core(1), CoreReply::Confirmed)));
+        let buffer = outgoing.replies.as_ptr();
         outgoing.replies.clear();
         outgoing.shrink();
         outgoing.replies.push((Core(1), CoreReply::Confirmed));
-        assert_eq!(outgoing.replies.as_ptr(), room, "a usual turn allocates nothing");
+        assert_eq!(outgoing.replies.as_ptr(), buffer, "a usual turn allocates nothing");
     }
 }

@@ -26,7 +26,7 @@ const PLAIN_BYTES_MAX: usize = 1_024;
 const ACK_BYTES_MAX: usize = 512;
 
 /// Acknowledgements read before the executor's other tasks may run.
-const ACKS_IN_A_ROW_MAX: usize = 64;
+const ACK_BATCH_MAX: usize = 64;
 
 /// One core's socket. The kernel chooses its port: clients acknowledge to the source address of the
 /// datagram.
@@ -41,14 +41,11 @@ pub struct Datagrams {
 
 impl Datagrams {
     /// Binds to an address of this node.
-    ///
-    /// # Errors
-    /// As `bind(2)`.
     pub fn open(ip: IpAddr) -> io::Result<Self> {
         let socket = UdpSocket::bind(SocketAddr::new(ip, 0))?;
         socket.set_nonblocking(true)?;
-        let refused = Rc::default();
-        Ok(Self { socket, is_v4: ip.is_ipv4(), last: (0, Bytes::new()), dropped: refused })
+        let dropped = Rc::default();
+        Ok(Self { socket, is_v4: ip.is_ipv4(), last: (0, Bytes::new()), dropped })
     }
 
     /// Datagrams that the kernel rejected or that were too long.
@@ -71,9 +68,6 @@ impl Datagrams {
 
     /// Returns an endless task that receives acknowledgements. Must be called on the core's
     /// executor.
-    ///
-    /// # Errors
-    /// No descriptor is left.
     pub fn receive(
         &self,
         shard_client: ShardClient,
@@ -91,11 +85,11 @@ impl Datagrams {
 
 fn receive_acks(socket: &UdpSocket, shard_client: &ShardClient) {
     let mut bytes = [0; ACK_BYTES_MAX];
-    for _ in 0..ACKS_IN_A_ROW_MAX {
+    for _ in 0..ACK_BATCH_MAX {
         let Ok((length, from)) = socket.recv_from(&mut bytes) else { return };
         let Ok(Some(ack)) = DatagramAck::parse(&bytes[..length]) else { continue };
         if let Some(number) = ack.number() {
-            shard_client.acknowledged(from, number);
+            shard_client.queue_ack(from, number);
         }
     }
 }

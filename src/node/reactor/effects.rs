@@ -16,7 +16,7 @@ use nacre_proto::payload::encode_head;
 use nacre_proto::request::Kind;
 use nacre_runtime::engine::{Closing, Sends, Socket};
 use nacre_shards::key::ConnKey;
-use nacre_shards::limits::ENTRIES_KEPT;
+use nacre_shards::limits::RETAINED_CAPACITY;
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
@@ -30,7 +30,7 @@ impl CoreState {
                 self.run_effect(sends, effect);
             }
             if self.effects.list.is_empty() {
-                list.shrink_to(ENTRIES_KEPT);
+                list.shrink_to(RETAINED_CAPACITY);
                 self.effects.list = list;
             }
         }
@@ -48,13 +48,15 @@ impl CoreState {
             Effect::Reply { conn, stream, body, delay_ms } => {
                 let due_ms = self.now.tick_ms + u64::from(delay_ms);
                 let delayed = DelayedReply { conn, stream, body };
-                if let Some(back) = self.delayed.schedule(due_ms, delayed) {
+                if let Some(overflow) = self.delayed.schedule(due_ms, delayed) {
                     self.metrics.inc(Counter::LimitDelayed);
-                    self.reply(sends, back.conn, back.stream, &back.body);
+                    self.reply(sends, overflow.conn, overflow.stream, &overflow.body);
                 }
             }
             Effect::Push { conn, body } => self.push(sends, conn, &body),
-            Effect::ApiReply { ticket, answer } => self.shard_client.complete(ticket, answer),
+            Effect::ApiReply { ticket, result: answer } => {
+                self.shard_client.complete(ticket, answer)
+            }
             Effect::Datagram { to, number, list } => {
                 if let Some(datagrams) = &mut self.datagrams {
                     datagrams.send(to, number, &list);
@@ -65,8 +67,8 @@ impl CoreState {
             Effect::Propose { from, waiter, purpose, command } => {
                 self.outgoing.proposals.push(Proposal { from, waiter, purpose, command });
             }
-            Effect::ReadState { from, waiter, query: question } => {
-                self.outgoing.state_reads.push(ReadState { from, waiter, query: *question });
+            Effect::ReadState { from, waiter, query } => {
+                self.outgoing.state_reads.push(ReadState { from, waiter, query: *query });
             }
             Effect::Lock { waiter, call } => self.outgoing.lock_calls.push((waiter, *call)),
             Effect::CoreRequest { to, core_request } => {
@@ -77,7 +79,7 @@ impl CoreState {
     }
 
     pub(super) fn reply(&mut self, sends: &mut Sends, conn: ConnKey, stream: u32, body: &Body) {
-        if self.node.limits.watched.contains(|| self.shard.peer_ip(conn)) {
+        if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
             self.log_sent(conn, body);
         }
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
@@ -127,11 +129,17 @@ impl CoreState {
     fn log_sent(&self, conn: ConnKey, body: &Body) {
         let Some(id) = self.shard.connection_id(conn) else { return };
         let (json, now_ms) = (body.json.chunks().concat(), self.now.unix_ms);
-        self.node.limits.watched.log_message(MessageDirection::Sent, &id, body.kind, &json, now_ms);
+        self.node.limits.monitored.log_message(
+            MessageDirection::Sent,
+            &id,
+            body.kind,
+            &json,
+            now_ms,
+        );
     }
 
     fn push(&mut self, sends: &mut Sends, conn: ConnKey, body: &Body) {
-        if self.node.limits.watched.contains(|| self.shard.peer_ip(conn)) {
+        if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
             self.log_sent(conn, body);
         }
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
@@ -241,11 +249,11 @@ fn take_arrival(
     waiting: &mut Vec<Arrival>,
     stream: u32,
 ) -> Option<Arrival> {
-    let is_it = |arrival: &Arrival| arrival.stream == stream;
-    if let Some(at) = fresh.iter().position(is_it) {
+    let is_match = |arrival: &Arrival| arrival.stream == stream;
+    if let Some(at) = fresh.iter().position(is_match) {
         return Some(fresh.swap_remove(at));
     }
-    let arrival = waiting.swap_remove(waiting.iter().position(is_it)?);
+    let arrival = waiting.swap_remove(waiting.iter().position(is_match)?);
     if waiting.is_empty() {
         // An idle connection keeps no heap.
         *waiting = Vec::new();

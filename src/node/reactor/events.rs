@@ -49,23 +49,23 @@ pub struct EventBatch {
 }
 
 impl EventReader {
-    /// Starts after a token from [`EventReader::resume`], or from now if it is empty.
+    /// Starts after a token from [`EventReader::resume_token`], or from now if it is empty.
     /// `shard_client` belongs to the caller's core; `cores` is the number of cores.
     ///
     /// # Errors
     /// The token is invalid, or the node is busy.
-    pub async fn begin(
+    pub async fn open(
         shard_client: ShardClient,
         cores: u16,
         filter: EventFilter,
         resume: &str,
     ) -> Result<Self, CallError> {
-        let unreadable = || {
+        let invalid_token = || {
             CallError::invalid("invalid resume token: expected the value from a previous response")
         };
         let positions = match resume {
             "" => None,
-            text => Some(read_positions(text).ok_or_else(unreadable)?),
+            text => Some(read_positions(text).ok_or_else(invalid_token)?),
         };
         let is_lost =
             positions.as_ref().is_some_and(|positions| positions.len() != usize::from(cores));
@@ -91,8 +91,8 @@ impl EventReader {
         if std::mem::take(&mut self.is_lost) {
             return Ok(EventBatch { events: Vec::new(), is_lost: true });
         }
-        let (core, answer) = poll_fn(|cx| self.poll(cx)).await;
-        let EventPage { events, next, is_lost } = page(answer)?;
+        let (core, reply) = poll_fn(|cx| self.poll(cx)).await;
+        let EventPage { events, next, is_lost } = page(reply)?;
         self.cursors[core].position = next;
         Ok(EventBatch { events, is_lost })
     }
@@ -100,15 +100,15 @@ impl EventReader {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(usize, CallResult)> {
         let cores = self.cursors.len();
         for core in (self.first..cores).chain(0..self.first) {
-            let Cursor { position, pending: asked } = &mut self.cursors[core];
-            let request = asked.get_or_insert_with(|| {
+            let Cursor { position, pending: in_flight } = &mut self.cursors[core];
+            let request = in_flight.get_or_insert_with(|| {
                 let read = EventRead { after: Some(*position), filter: self.filter.clone() };
                 Box::pin(read_events(self.shard_client.clone(), Core(core as u16), read))
             });
-            if let Poll::Ready(answer) = request.as_mut().poll(cx) {
-                *asked = None;
+            if let Poll::Ready(reply) = request.as_mut().poll(cx) {
+                *in_flight = None;
                 self.first = (core + 1) % cores;
-                return Poll::Ready((core, answer));
+                return Poll::Ready((core, reply));
             }
         }
         Poll::Pending
@@ -116,7 +116,7 @@ impl EventReader {
 
     /// A token with which another reader on this node continues after the last batch. It is valid
     /// until the node stops, or has had no reader for a minute.
-    pub fn resume(&self) -> String {
+    pub fn resume_token(&self) -> String {
         let text = |Cursor { position: Position { journal, number }, .. }: &Cursor| {
             format!("{journal:x}-{number:x}")
         };
@@ -139,13 +139,13 @@ async fn read_events(shard_client: ShardClient, core: Core, read: EventRead) -> 
     shard_client.call_cancellable(call, inspect(Inspection::CancelEvents)).await
 }
 
-fn page(answer: CallResult) -> Result<EventPage, CallError> {
-    match answer {
+fn page(result: CallResult) -> Result<EventPage, CallError> {
+    match result {
         CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::Events(page) => Ok(page),
             other => unreachable!("{other:?} is no answer to a reader of events"),
         },
-        CallResult::Rejected(refused) => Err(refused),
+        CallResult::Rejected(error) => Err(error),
         other => unreachable!("{other:?} is no answer to a reader of events"),
     }
 }

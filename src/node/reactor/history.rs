@@ -107,7 +107,7 @@ async fn next(
 async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, StoreError> {
     let read = move |_, value: Option<&[u8]>| {
         let read = value.map(HistoryRow::read_content).transpose();
-        read.map_err(|why| format!("content of history row {number}: {why}"))
+        read.map_err(|error| format!("content of history row {number}: {error}"))
     };
     let mut contents =
         group.records(Table::HistoryRow, vec![HistoryRow::key(number)], read).await?;

@@ -2,7 +2,7 @@
 //! shard.
 
 use super::audit::AuditTrail;
-use super::held::{DeferredCall, DeferredCalls};
+use super::deferred::{DeferredCall, DeferredCalls};
 use super::payload_calls::PayloadCall;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::unary::AuthGate;
@@ -62,13 +62,12 @@ pub struct Incoming<'a> {
     pub arrivals: &'a mut Vec<Arrival>,
     /// Calls of earlier receives that await another core.
     pub calls: &'a mut Vec<Arrival>,
-    pub pushes_on: &'a mut u32,
+    pub push_stream: &'a mut u32,
     pub authenticator: &'a Authenticator,
-    pub held: &'a DeferredCalls,
+    pub deferred: &'a DeferredCalls,
     pub postponed: &'a mut Postponed,
     /// Whether reflection is offered.
     pub reflection: bool,
-    /// The configured rate limits.
     pub limits: &'a RateLimits,
     pub task_calls: &'a TaskCalls,
     pub audit: &'a AuditTrail,
@@ -96,16 +95,16 @@ impl Service for Incoming<'_> {
         if method.id < FIRST_TASK_METHOD {
             return;
         }
-        let is_wanted = |name: &[u8]| CREDENTIALS.iter().any(|known| known.as_bytes() == name);
+        let is_credential = |name: &[u8]| CREDENTIALS.iter().any(|field| field.as_bytes() == name);
         let text = |bytes| str::from_utf8(bytes).ok().map(str::to_owned);
-        let metadata = fields.filter(|(name, _)| is_wanted(name));
+        let metadata = fields.filter(|(name, _)| is_credential(name));
         let metadata = metadata.filter_map(|(name, value)| Some((text(name)?, text(value)?)));
         self.task_calls.store_metadata(self.conn, stream, metadata.collect());
     }
 
     fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_payload = matches!(method, route::UNARY | route::STREAM);
-        if is_payload && self.limits.watched.contains(|| self.shard.peer_ip(self.conn)) {
+        if is_payload && self.limits.monitored.contains(|| self.shard.peer_ip(self.conn)) {
             self.log_received(message);
         }
         match method {
@@ -126,7 +125,7 @@ impl Service for Incoming<'_> {
     }
 
     fn half_closed(&mut self, stream: u32, method: Method) {
-        if method == route::STREAM && stream == *self.pushes_on {
+        if method == route::STREAM && stream == *self.push_stream {
             self.postponed.stream_ended = true;
         }
         if method.id >= FIRST_TASK_METHOD {
@@ -164,38 +163,38 @@ impl Incoming<'_> {
         }
         let limited =
             Point::from_kind(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
-        if let Some(Err(over)) = limited {
-            let text = format!("Tps Flow restricted:{over}");
+        if let Some(Err(error)) = limited {
+            let text = format!("Tps Flow restricted:{error}");
             let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
             let delay_ms = REJECTION_DELAY_MS;
             self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
             return;
         }
-        if let Some(rejection) = self.held.list_rejection(self.conn, stream, kind) {
+        if let Some(rejection) = self.deferred.list_rejection(self.conn, stream, kind) {
             return self.effects.push(rejection);
         }
         match unary {
             unary::Unary::NeedsPasswordCheck(credentials) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
-                let held = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                if !self.held.verify_password(self.authenticator, credentials, from, held) {
+                let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
+                if !self.deferred.verify_password(self.authenticator, credentials, from, call) {
                     let denial = Denial::Busy;
                     self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
-            unary::Unary::NeedsPolicyCheck(questions) => {
+            unary::Unary::NeedsPolicyCheck(checks) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
-                let held = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                if !self.held.check_policy(self.authenticator, questions, from, held) {
+                let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
+                if !self.deferred.check_policy(self.authenticator, checks, from, call) {
                     let denial = Denial::PolicyBusy;
                     self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
-            unary::Unary::Message(message) => match self.held.barrier_for(kind, &message) {
+            unary::Unary::Message(message) => match self.deferred.barrier_for(kind, &message) {
                 None => self.dispatch(message),
                 Some(barrier) => {
-                    let held = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                    self.effects.list.extend(self.held.linearize(&barrier, held, None));
+                    let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
+                    self.effects.list.extend(self.deferred.linearize(&barrier, call, None));
                 }
             },
             unary::Unary::Subscription(claims, message) => {
@@ -207,8 +206,8 @@ impl Incoming<'_> {
             }
             unary::Unary::Ai => self.ai_request(stream, bytes),
             unary::Unary::Malformed(text) => {
-                let answer = standard::StandardResponse::Fail(Status::Internal, text);
-                self.postponed.responses.push((stream, answer));
+                let failure = standard::StandardResponse::Fail(Status::Internal, text);
+                self.postponed.responses.push((stream, failure));
             }
         }
     }
@@ -242,7 +241,7 @@ impl Incoming<'_> {
     fn log_received(&self, message: &[u8]) {
         let (id, payload) = (self.shard.connection_id(self.conn), PayloadView::decode(message));
         if let (Some(id), Ok(payload)) = (id, payload) {
-            let (watched, now_ms) = (&self.limits.watched, self.now.unix_ms);
+            let (watched, now_ms) = (&self.limits.monitored, self.now.unix_ms);
             watched.log_message(
                 MessageDirection::Received,
                 &id,
@@ -258,8 +257,8 @@ impl Incoming<'_> {
             Ok(message) => {
                 // Pushes use the stream on which the setup arrived. It is set first, because the
                 // shard responds to the setup with a push.
-                if matches!(message, Message::Setup { .. }) && *self.pushes_on == 0 {
-                    *self.pushes_on = stream;
+                if matches!(message, Message::Setup { .. }) && *self.push_stream == 0 {
+                    *self.push_stream = stream;
                 }
                 self.dispatch(message);
                 self.record_delivery();

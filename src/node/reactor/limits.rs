@@ -43,10 +43,10 @@ pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 /// does not wait for the first ones' acknowledgements. If more pushes wait, input is read between
 /// small batches instead: other clients' requests would be delayed, and the last pushes are late
 /// anyway.
-pub const PUSHES_IN_A_ROW: usize = PUSHES_PER_TURN_MAX;
+pub const PUSH_BURST_MAX: usize = PUSHES_PER_TURN_MAX;
 
-/// Pushes per turn when more wait than [`PUSHES_IN_A_ROW`]. With their acknowledgements they take a
-/// tenth of a millisecond, which is the delay that requests of other clients see.
+/// Pushes per turn when more than [`PUSH_BURST_MAX`] are pending. With their acknowledgements they
+/// take a tenth of a millisecond, which is the delay that requests of other clients see.
 pub const PUSHES_IN_LARGE_FAN_OUT: usize = 8;
 
 /// Pushes written before they are submitted to the kernel: of 1,000 pushes at 1.4 µs each, the

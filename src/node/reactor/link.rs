@@ -24,7 +24,7 @@ pub struct Link {
     pub is_detecting: bool,
     /// In the queue of handshakes.
     pub is_queued: bool,
-    /// The time of its valid entry in `Checks`.
+    /// The due time of its valid entry in the `DeadlineQueue`.
     pub check_due: Option<u64>,
     /// Calls that await another core. Unallocated when idle.
     pub calls: Vec<Arrival>,
@@ -63,7 +63,6 @@ pub struct Links {
 }
 
 impl Links {
-    /// Adds a new connection.
     pub fn insert(&mut self, link: Link) {
         let slot = link.socket.slot as usize;
         if slot >= self.slots.len() {
@@ -81,7 +80,6 @@ impl Links {
             .filter(|link| link.socket.generation == generation)
     }
 
-    /// Removes a connection.
     pub fn remove(&mut self, socket: Socket) -> Option<Box<Link>> {
         let entry = self.slots.get_mut(socket.slot as usize)?;
         if entry.as_ref()?.socket.generation != socket.generation {
@@ -91,7 +89,6 @@ impl Links {
         entry.take()
     }
 
-    /// Connections open now.
     pub fn len(&self) -> usize {
         self.open
     }

@@ -13,12 +13,14 @@ use crate::telemetry::metrics;
 use maintenance::Offer;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{self, with_timeout};
-use nacre_shards::budget::Rejection;
+use nacre_shards::budget::BudgetRejection;
 use nacre_shards::durable::answer::{CommandReply as Decision, CommitError};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::locks::change::{Acquire, LockChange, Operation, Outcome, Target};
+use nacre_shards::durable::locks::change::{
+    Acquire, LockChange, LockOperation, LockOutcome, LockTarget,
+};
 use nacre_shards::durable::locks::claim::{Api, Claim, Lock, LockKey, Session};
-use nacre_shards::durable::locks::{Event, Locks};
+use nacre_shards::durable::locks::{LockEvent, Locks};
 use nacre_shards::limits::{
     LOCK_CLAIMS_MAX, LOCK_NAME_BYTES_MAX, LOCK_OWNER_BYTES_MAX, LOCK_WAITERS_MAX,
 };
@@ -95,7 +97,7 @@ impl LockService {
         };
         if let Some(session) = ended.filter(|_| release) {
             // If it is not committed, the session's claims expire.
-            self.submit(Operation::EndSession { session }, |_| {});
+            self.submit(LockOperation::EndSession { session }, |_| {});
         }
         self.reply(waiter, LockReply::Pending);
     }
@@ -152,7 +154,7 @@ impl LockService {
         let budget = self.replica.tables.budget();
         let is_acquire = matches!(request.action, LockAction::Acquire { .. });
         if is_acquire && claims >= FEW_CLAIMS && budget.used() > budget.state_limit() {
-            let rejection = budget.count(Rejection::Memory);
+            let rejection = budget.count_rejection(BudgetRejection::Memory);
             return Err(LockError::Uncommitted(CommitError::Rejected(rejection)));
         }
         Ok(cluster)
@@ -189,19 +191,19 @@ impl LockService {
         let task = async move {
             let mut result = first.await;
             let (mut granted, mut is_replied) = (pin!(granted), false);
-            while let Ok(Outcome::Queued { .. }) = result {
+            while let Ok(LockOutcome::Queued { .. }) = result {
                 if !std::mem::replace(&mut is_replied, true) {
                     service.reply(waiter, LockReply::Pending);
                 }
-                let left = deadline.saturating_duration_since(executor::now());
-                result = match with_timeout(left.min(REFRESH_INTERVAL), &mut granted).await {
+                let remaining = deadline.saturating_duration_since(executor::now());
+                result = match with_timeout(remaining.min(REFRESH_INTERVAL), &mut granted).await {
                     Some(Ok(grant)) => Ok(grant),
                     Some(Err(_cancelled)) => return,
                     // This also releases a grant that is committed just before it.
-                    None if left <= REFRESH_INTERVAL => service
-                        .propose(Operation::EndSession { session })
+                    None if remaining <= REFRESH_INTERVAL => service
+                        .propose(LockOperation::EndSession { session })
                         .await
-                        .and(Ok(Outcome::Busy)),
+                        .and(Ok(LockOutcome::Busy)),
                     None => service.refresh(&request, session, cluster).await,
                 };
             }
@@ -220,43 +222,43 @@ impl LockService {
         request: &LockRequest,
         session: Session,
         cluster: u64,
-    ) -> Result<Outcome, LockError> {
+    ) -> Result<LockOutcome, LockError> {
         let mut refresh = operation(request, None, session, cluster);
-        if let Operation::Acquire(acquire) = &mut refresh {
+        if let LockOperation::Acquire(acquire) = &mut refresh {
             acquire.is_retry = true;
         }
         match self.propose(refresh).await? {
-            Outcome::NotFound => Err(LockError::Dequeued),
+            LockOutcome::NotFound => Err(LockError::Dequeued),
             outcome => Ok(outcome),
         }
     }
 
     /// Counts the result of a request and returns its reply.
-    fn conclude(&self, action: LockAction, result: Result<Outcome, LockError>) -> LockReply {
+    fn conclude(&self, action: LockAction, result: Result<LockOutcome, LockError>) -> LockReply {
         let counter = match (action, result) {
             (_, Err(LockError::Name | LockError::Owner)) => Some(Counter::LockInvalid),
             (_, Err(_)) => Some(Counter::LockUnavailable),
-            (_, Ok(Outcome::TooManyClaims)) => Some(Counter::LimitLockClaims),
-            (_, Ok(Outcome::TooManyWaiters)) => Some(Counter::LimitLockWaiters),
-            (LockAction::CancelWait, _) | (_, Ok(Outcome::Removed)) => None,
-            (LockAction::Renew { .. }, Ok(Outcome::Held { .. })) => Some(Counter::LockRenewed),
-            (_, Ok(Outcome::Held { .. })) => Some(Counter::LockAcquired),
-            (_, Ok(Outcome::Queued { .. } | Outcome::Busy)) => Some(Counter::LockBusy),
-            (_, Ok(Outcome::Released { .. })) => Some(Counter::LockReleased),
-            (_, Ok(Outcome::NotFound)) => Some(Counter::LockNotHeld),
+            (_, Ok(LockOutcome::TooManyClaims)) => Some(Counter::LimitLockClaims),
+            (_, Ok(LockOutcome::TooManyWaiters)) => Some(Counter::LimitLockWaiters),
+            (LockAction::CancelWait, _) | (_, Ok(LockOutcome::Removed)) => None,
+            (LockAction::Renew { .. }, Ok(LockOutcome::Held { .. })) => Some(Counter::LockRenewed),
+            (_, Ok(LockOutcome::Held { .. })) => Some(Counter::LockAcquired),
+            (_, Ok(LockOutcome::Queued { .. } | LockOutcome::Busy)) => Some(Counter::LockBusy),
+            (_, Ok(LockOutcome::Released { .. })) => Some(Counter::LockReleased),
+            (_, Ok(LockOutcome::NotFound)) => Some(Counter::LockNotHeld),
         };
         counter.inspect(|counter| self.metrics.inc(*counter));
         result.map_or_else(LockReply::Failed, LockReply::Outcome)
     }
 
     /// Called after commands were applied, before their proposers get the results.
-    fn on_applied(self: &Rc<Self>, locks: &Locks, events: Vec<Event>) {
+    fn on_applied(self: &Rc<Self>, locks: &Locks, events: Vec<LockEvent>) {
         for event in events {
             match event {
-                Event::Granted { session, outcome } => {
+                LockEvent::Granted { session, outcome } => {
                     self.sessions.borrow_mut().grant(session, outcome);
                 }
-                Event::Offered { session, key, owner, version } => {
+                LockEvent::Offered { session, key, owner, version } => {
                     let offer = Offer { session, key, owner, version, age: 0 };
                     if self.push_offer(&offer, locks) {
                         self.offers.borrow_mut().push(offer);
@@ -279,8 +281,8 @@ impl LockService {
 
     fn submit(
         &self,
-        operation: Operation<'_>,
-        then: impl FnOnce(Result<Outcome, LockError>) + 'static,
+        operation: LockOperation<'_>,
+        then: impl FnOnce(Result<LockOutcome, LockError>) + 'static,
     ) {
         let command = Command::Lock(LockChange { at_ms: self.epoch.unix_ms(), operation }).encode();
         self.replica.submit(command, move |result| {
@@ -295,8 +297,8 @@ impl LockService {
     /// Proposes immediately, not when the result is first polled.
     fn propose(
         &self,
-        operation: Operation<'_>,
-    ) -> impl Future<Output = Result<Outcome, LockError>> + use<> {
+        operation: LockOperation<'_>,
+    ) -> impl Future<Output = Result<LockOutcome, LockError>> + use<> {
         let (sender, receiver) = once();
         self.submit(operation, move |result| {
             // The task may have ended.
@@ -306,8 +308,8 @@ impl LockService {
     }
 
     fn reply(&self, waiter: Waiter, reply: LockReply) {
-        let answer = CallResult::Lock(Box::new(reply));
-        self.replica.send(Message::StateRead { to: waiter.conn.home.0, waiter, answer });
+        let result = CallResult::Lock(Box::new(reply));
+        self.replica.send(Message::StateRead { to: waiter.conn.home.0, waiter, result });
     }
 
     fn notify(&self, waiter: Waiter, reply: LockReply) {
@@ -321,13 +323,13 @@ fn operation<'a>(
     predecessor: Option<&'a Claim>,
     session: Session,
     cluster: u64,
-) -> Operation<'a> {
+) -> LockOperation<'a> {
     let owner = predecessor.map_or(&request.owner, |holder| &holder.owner);
-    let target = Target { lock_type: request.key.lock_type, name: &request.key.name, owner };
+    let target = LockTarget { lock_type: request.key.lock_type, name: &request.key.name, owner };
     let token_or = |token| predecessor.map_or(token, |holder| holder.number);
     let api = if request.connection.is_some() { Api::Nacos } else { Api::Typed };
     match request.action {
-        LockAction::Acquire { lease_ms, wait_ms, is_retry } => Operation::Acquire(Acquire {
+        LockAction::Acquire { lease_ms, wait_ms, is_retry } => LockOperation::Acquire(Acquire {
             target,
             address: request.connection.as_ref().map_or("", |connection| &connection.address),
             api,
@@ -340,10 +342,12 @@ fn operation<'a>(
             waiters_max: LOCK_WAITERS_MAX,
         }),
         LockAction::Renew { token, lease_ms } => {
-            Operation::Renew { target, token: token_or(token), lease_ms, session }
+            LockOperation::Renew { target, token: token_or(token), lease_ms, session }
         }
-        LockAction::Release { token } => Operation::Release { target, token: token_or(token), api },
-        LockAction::CancelWait => Operation::CancelWait { target },
+        LockAction::Release { token } => {
+            LockOperation::Release { target, token: token_or(token), api }
+        }
+        LockAction::CancelWait => LockOperation::CancelWait { target },
     }
 }
 

@@ -8,13 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Shared by all cores. The count uses relaxed ordering: no other data depends on it.
 #[derive(Debug)]
 pub struct Node {
-    /// Cores of this node.
     pub cores: u16,
     /// This node's address, sent in pushes (`Metadata.clientIp`).
     pub own_ip: Box<str>,
     /// The limit of client connections of the whole node. Further ones are closed.
     pub connections_max: u64,
-    /// Whether gRPC reflection is offered.
     pub reflection: bool,
     /// TLS settings of the gRPC port, if enabled.
     pub tls: Option<Arc<tls::Port>>,
@@ -37,7 +35,6 @@ impl Node {
         }
     }
 
-    /// Sets the TLS settings of the gRPC port.
     pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Self {
         Self { tls, ..self }
     }
@@ -60,7 +57,6 @@ impl Node {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Client connections now.
     pub fn connections(&self) -> u64 {
         self.connections.load(Ordering::Relaxed)
     }

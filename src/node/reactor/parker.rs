@@ -18,9 +18,6 @@ pub struct Parker {
 impl Parker {
     /// Must be called on the core's executor. From now on, events of the executor's descriptors end
     /// the engine's sleep.
-    ///
-    /// # Errors
-    /// The open-files limit is reached.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
         engine.watch_tasks(executor::descriptor()?)?;
         Ok(Self { core_waker, epoch })

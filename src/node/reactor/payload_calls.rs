@@ -60,8 +60,8 @@ pub(super) fn is_internal(stream: u32) -> bool {
 
 impl PayloadCalls {
     pub(super) fn new(core_waker: Arc<CoreWaker>) -> Self {
-        let (handler, output, waiting, last_stream) = Default::default();
-        Self(Rc::new(Inner { core_waker, handler, output, pending: waiting, last_stream }))
+        let (handler, output, pending, last_stream) = Default::default();
+        Self(Rc::new(Inner { core_waker, handler, output, pending, last_stream }))
     }
 
     /// Only the first handler is kept.

@@ -95,9 +95,6 @@ impl ReadBarrier {
     }
 
     /// For a request for instances. If this node's lists are incomplete, redirects the client.
-    ///
-    /// # Errors
-    /// See [`Readiness::check_lists`].
     pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
         self.0.readiness.check_lists().inspect_err(|_| {
             let reset = Reset {
@@ -112,9 +109,6 @@ impl ReadBarrier {
     }
 
     /// Waits until the tables are current.
-    ///
-    /// # Errors
-    /// See [`ReadError`].
     pub async fn wait(&self) -> Result<(), ReadError> {
         if self.0.readiness.has(Impairment::Diverged) {
             return Err(self.count(ReadError::Diverged));
@@ -150,9 +144,9 @@ impl Inner {
             let mut reads = self.queue.take();
             self.metrics.inc(Counter::ReadIndexRounds);
             let call = Call::ReadState(Box::new(StateQuery::ReadIndex));
-            let answer = self.shard_client.call(call).await;
+            let result = self.shard_client.call(call).await;
             let is_confirmed =
-                matches!(answer, CallResult::StateReply(reply) if *reply == StateReply::Current);
+                matches!(result, CallResult::StateReply(reply) if *reply == StateReply::Current);
             if !is_confirmed {
                 // Otherwise they would wait for two timeouts, longer than clients do.
                 reads.append(&mut self.queue.take());

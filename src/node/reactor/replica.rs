@@ -20,7 +20,7 @@ use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::Admission;
 use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::durable::answer::{self, CommitError};
-use nacre_shards::durable::baseline::Unsupported;
+use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::locks::{self, Locks};
 use nacre_shards::durable::query::{Lookup, StateQuery, StateReply};
@@ -96,7 +96,7 @@ impl ClusterVersion {
 }
 
 /// Called with the locks and their events after each settled batch.
-type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::Event>)>>;
+type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::LockEvent>)>>;
 
 /// The replicated state, as the group drives it.
 pub struct Replica {
@@ -109,7 +109,6 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// The replicated state.
     pub fn state(&self) -> &ReplicatedState {
         &self.state
     }
@@ -131,7 +130,7 @@ impl Machine for Replica {
         let lock_events = self.state.take_lock_events();
         let changes = self.state.publish();
         self.publish_locks(lock_events);
-        self.outbox.put_changes(changes, removals, self.state.touched_slots());
+        self.outbox.put_changes(changes, removals, self.state.take_touched_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
@@ -155,14 +154,14 @@ impl Machine for Replica {
     fn loaded(&mut self) {
         let changes = self.state.loaded();
         self.publish_locks(Vec::new());
-        self.outbox.put_changes(changes, Vec::new(), self.state.touched_slots());
+        self.outbox.put_changes(changes, Vec::new(), self.state.take_touched_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
 }
 
 impl Replica {
-    fn publish_locks(&self, events: Vec<locks::Event>) {
+    fn publish_locks(&self, events: Vec<locks::LockEvent>) {
         if let Some(listener) = self.lock_listener.get() {
             listener(self.state.locks(), events);
         }
@@ -172,12 +171,11 @@ impl Replica {
     /// find it in one table with the users.
     fn share_signing_key(&self) {
         if let Some(database) = &self.database {
-            database.take_signing_key(self.state.identities());
+            database.copy_signing_key(self.state.identities());
         }
     }
 }
 
-/// Why a command was not committed.
 #[derive(Debug, thiserror::Error)]
 pub enum SubmitError {
     /// The cluster version is too low, or the external database did not commit it.
@@ -247,7 +245,7 @@ impl ReplicaHandle {
 
     /// Calls `listener` after each batch of commands and after a load. The group's state is
     /// borrowed during the call. Call it once, before the group is opened.
-    pub(super) fn on_locks(&self, listener: impl Fn(&Locks, Vec<locks::Event>) + 'static) {
+    pub(super) fn on_locks(&self, listener: impl Fn(&Locks, Vec<locks::LockEvent>) + 'static) {
         let _ = self.lock_listener.set(Box::new(listener));
     }
 
@@ -266,17 +264,14 @@ impl ReplicaHandle {
     /// The state machine for [`Group::open`].
     pub fn state_machine(&self) -> Replica {
         let database = self.database();
-        let part = if database.is_some() { StateScope::Log } else { StateScope::All };
-        let state = ReplicatedState::with_scope(self.tables.clone(), part);
+        let scope = if database.is_some() { StateScope::Log } else { StateScope::All };
+        let state = ReplicatedState::with_scope(self.tables.clone(), scope);
         let (outbox, version) = (self.outbox.clone(), self.version.clone());
         Replica { state, outbox, version, lock_listener: self.lock_listener.clone(), database }
     }
 
     /// Keeps configs, namespaces and users in a database from now on. Call it before the group is
     /// opened.
-    ///
-    /// # Errors
-    /// The open-files limit is reached.
     pub fn use_database(&self, channels: DatabaseChannels) -> io::Result<Rc<Database>> {
         let outbox = self.outbox.clone();
         let on_changes = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
@@ -285,7 +280,6 @@ impl ReplicaHandle {
         Ok(database)
     }
 
-    /// The external database, if there is one.
     pub fn database(&self) -> Option<Rc<Database>> {
         self.database.borrow().clone()
     }
@@ -329,7 +323,6 @@ impl ReplicaHandle {
         outcome.map_err(SubmitError::Uncommitted)
     }
 
-    /// Sets the group, which is open now.
     pub fn set_group(&self, group: Group<Replica>) {
         *self.group.borrow_mut() = Some(group);
     }
@@ -411,8 +404,9 @@ impl ReplicaHandle {
             }
             // In the log it could halt every member.
             Err(reason) => {
-                let refused = answer::Refused { code: Code::ServerError, text: reason.into() };
-                return respond(Ok(Decision::Rejected(refused)));
+                let rejection =
+                    answer::CommandRejection { code: Code::ServerError, text: reason.into() };
+                return respond(Ok(Decision::Rejected(rejection)));
             }
         };
         if version <= self.cluster_version() {
@@ -436,18 +430,19 @@ impl ReplicaHandle {
     /// Executes a query, from memory or from the disk. The reply arrives through
     /// [`ReplicaHandle::take`].
     pub fn query(&self, read: ReadState) {
-        let ReadState { from, waiter, query: question } = read;
+        let ReadState { from, waiter, query } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
-        let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
-        if let Some(reply) = question.reply_without_history() {
-            return answer(CallResult::StateReply(Box::new(reply)));
+        let respond =
+            move |respond| outbox.put(Message::StateRead { to: from, waiter, result: respond });
+        if let Some(reply) = query.reply_without_history() {
+            return respond(CallResult::StateReply(Box::new(reply)));
         }
-        let syncs_log = matches!(question, StateQuery::SyncConfigs(_)) && self.database().is_none();
-        if question == StateQuery::ReadIndex || syncs_log {
+        let syncs_log = matches!(query, StateQuery::SyncConfigs(_)) && self.database().is_none();
+        if query == StateQuery::ReadIndex || syncs_log {
             let group = self.group();
             // Bounded: each core has one of either kind in flight.
             return executor::spawn(async move {
-                answer(match group {
+                respond(match group {
                     Some(group) if group.linearize().await => {
                         CallResult::StateReply(Box::new(StateReply::Current))
                     }
@@ -456,45 +451,45 @@ impl ReplicaHandle {
             })
             .detach();
         }
-        if let (StateQuery::Baselines { .. }, Some(reason)) = (&question, self.lacks_baselines()) {
-            return answer(CallResult::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
+        if let (StateQuery::Baselines { .. }, Some(reason)) = (&query, self.lacks_baselines()) {
+            return respond(CallResult::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
         }
         if let Some(database) = self.database() {
             return database
-                .query(&question, move |reply| answer(CallResult::StateReply(Box::new(reply))));
+                .query(&query, move |reply| respond(CallResult::StateReply(Box::new(reply))));
         }
         let found = self.group().and_then(|group| {
-            Some((group.try_with(|replica| replica.state.lookup(&question))?, group))
+            Some((group.try_with(|replica| replica.state.lookup(&query))?, group))
         });
         let Some((lookup, group)) = found else {
-            return answer(CallResult::Rejected(CommitError::Starting.into()));
+            return respond(CallResult::Rejected(CommitError::Starting.into()));
         };
         let rows = match lookup {
-            Lookup::StateReply(result) => return answer(CallResult::StateReply(Box::new(result))),
+            Lookup::StateReply(result) => return respond(CallResult::StateReply(Box::new(result))),
             Lookup::Rows(rows) => rows,
         };
         if state_reads.get() >= HISTORY_READS_MAX {
-            return answer(CallResult::Rejected(CallError::busy(
+            return respond(CallResult::Rejected(CallError::busy(
                 "Too many concurrent history reads.",
             )));
         }
         state_reads.set(state_reads.get() + 1);
         executor::spawn(async move {
-            let result = history::read(&group, &question, rows).await;
+            let result = history::read(&group, &query, rows).await;
             state_reads.set(state_reads.get() - 1);
-            answer(CallResult::StateReply(Box::new(result)));
+            respond(CallResult::StateReply(Box::new(result)));
         })
         .detach();
     }
 
-    fn lacks_baselines(&self) -> Option<Unsupported> {
+    fn lacks_baselines(&self) -> Option<BaselinesUnsupported> {
         if self.database().is_some() {
-            return Some(Unsupported::Database);
+            return Some(BaselinesUnsupported::Database);
         }
         // Until the log is replayed, the cluster version may be outdated.
         let group = self.group()?;
         (self.cluster_version() < version::BATCHES && !can_raise_version(&group, version::BATCHES))
-            .then_some(Unsupported::ClusterVersion)
+            .then_some(BaselinesUnsupported::ClusterVersion)
     }
 
     /// Queues a message for the shard.

@@ -65,9 +65,9 @@ impl MetricsReporter {
             let users = core_state.authenticator.policy().known_passwords.users(&all);
             metrics.gauge(Gauge::KnownPasswords, users.len() as u64);
             metrics.gauge(Gauge::ClockBehind, core_state.clock.epoch().behind_ms().div_ceil(1_000));
-            let (loaded, refused) = core_state.authenticator.policy().keys.counts();
+            let (loaded, rejected) = core_state.authenticator.policy().keys.counts();
             metrics.set(Counter::TokenKeysTaken, loaded);
-            metrics.set(Counter::TokenKeysRefused, refused);
+            metrics.set(Counter::TokenKeysRefused, rejected);
         }
         config_counters(metrics, &counts);
         health_counters(metrics, &counts.checks);
@@ -103,8 +103,8 @@ impl MemoryTrimmer {
     fn update(&mut self, now_ms: u64, sends: &Sends) {
         let counters = sends.counters();
         let churn = counters.accepted + counters.closed;
-        let is_still = churn == std::mem::replace(&mut self.last_churn, churn);
-        if is_still && churn - self.trimmed_churn >= TRIM_CHURN_MIN {
+        let is_unchanged = churn == std::mem::replace(&mut self.last_churn, churn);
+        if is_unchanged && churn - self.trimmed_churn >= TRIM_CHURN_MIN {
             self.trimmed_churn = churn;
             self.again_ms = now_ms + TRIM_AGAIN_MS;
             memory::release_free_pages();
@@ -130,9 +130,9 @@ fn engine_counters(metrics: &metrics::Core, sends: &Sends) {
     metrics.set(Counter::Receives, counters.receives);
     metrics.set(Counter::SentBytes, counters.sent_bytes);
     metrics.set(Counter::Sends, counters.sends);
-    metrics.set(Counter::ReceiveBuffersShort, counters.receive_buffers_short);
+    metrics.set(Counter::ReceiveBuffersShort, counters.receive_buffer_misses);
     metrics.set(Counter::QuickAcks, counters.quick_acks);
-    metrics.set(Counter::QuickAcksRefused, counters.quick_acks_refused);
+    metrics.set(Counter::QuickAcksRefused, counters.quick_acks_failed);
     metrics.set(Counter::Enters, counters.enters);
     metrics.set(Counter::Completions, counters.completions);
     metrics.set(Counter::LimitSendBytes, counters.closed_backlog_full);
@@ -235,8 +235,8 @@ fn api_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &Service
     metrics.gauge(Gauge::Events, owner.events as u64);
     metrics.set(Counter::LimitEventReaders, owner.readers_rejected);
     metrics.set(Counter::EventReadersBehind, owner.readers_behind);
-    let refused = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
-    metrics.set(Counter::DatagramsRefused, refused);
+    let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
+    metrics.set(Counter::DatagramsRefused, dropped);
 }
 
 fn health_counters(metrics: &metrics::Core, checks: &CheckCounters) {

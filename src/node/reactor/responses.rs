@@ -52,9 +52,9 @@ pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &m
 impl CoreState {
     /// Handles the output of payload handler tasks. Returns the number of items.
     fn take_payload_output(&mut self, sends: &mut Sends) -> usize {
-        let mut taken = 0;
+        let mut count = 0;
         while let Some((conn, stream, output)) = self.task_calls.payloads().take() {
-            taken += 1;
+            count += 1;
             match output {
                 Output::Response(body) => {
                     let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
@@ -70,14 +70,14 @@ impl CoreState {
                 }
             }
         }
-        taken
+        count
     }
 
     /// Sends the output of handler tasks. Returns the number of messages.
     pub fn take_task_output(&mut self, sends: &mut Sends) -> usize {
-        let mut taken = self.take_payload_output(sends);
+        let mut count = self.take_payload_output(sends);
         while let Some((conn, stream, output)) = self.task_calls.take() {
-            taken += 1;
+            count += 1;
             let link = self.links.get(conn.slot, conn.generation).filter(|link| !link.closing);
             let Some(link) = link else { continue };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
@@ -107,7 +107,7 @@ impl CoreState {
             }
         }
         self.run_effects(sends);
-        taken
+        count
     }
 }
 

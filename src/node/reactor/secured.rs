@@ -30,8 +30,8 @@ impl Handshakes {
         !self.new.is_empty() || !self.in_progress.is_empty()
     }
 
-    fn add(&mut self, socket: Socket, has_begun: bool) {
-        let queue = if has_begun { &mut self.in_progress } else { &mut self.new };
+    fn add(&mut self, socket: Socket, has_started: bool) {
+        let queue = if has_started { &mut self.in_progress } else { &mut self.new };
         queue.push_back(socket);
     }
 
@@ -204,18 +204,18 @@ mod tests {
         let socket = |slot| Socket { slot, generation: 1 };
         let mut handshakes = Handshakes::default();
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), false));
-        let mut answered = Vec::new();
+        let mut started = Vec::new();
         for _ in 0..10 {
             let next = handshakes.next().expect("a thousand wait");
-            match answered.contains(&next) {
-                true => answered.retain(|other| *other != next),
+            match started.contains(&next) {
+                true => started.retain(|other| *other != next),
                 false => {
-                    answered.push(next);
+                    started.push(next);
                     handshakes.add(next, true);
                 }
             }
         }
-        assert!(answered.len() <= 2, "{answered:?} have only their first answer");
+        assert!(started.len() <= 2, "{started:?} have only their first answer");
     }
 
     #[test]

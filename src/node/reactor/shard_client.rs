@@ -60,7 +60,6 @@ impl fmt::Debug for PendingCall {
 }
 
 impl ShardClient {
-    /// For the core that this [`CoreWaker`] wakes.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
         let (inner, audit) = (RefCell::default(), AuditTrail::default());
         Self(Rc::new(ClientState { core_waker, inner, audit }), None)
@@ -115,19 +114,19 @@ impl ShardClient {
             return None;
         }
         inner.generation = inner.generation.wrapping_add(1);
-        let turn = inner.generation << INDEX_BITS;
+        let generation = inner.generation << INDEX_BITS;
         let index =
             inner.pending.insert(PendingCall { ticket: 0, reply: None, waker: None, then: None });
-        inner.pending[index].ticket = turn | index;
+        inner.pending[index].ticket = generation | index;
         if let Some(request) = audit::current().or_else(|| self.1.clone()) {
-            self.0.audit.begin_task_call(turn | index, request);
+            self.0.audit.begin_task_call(generation | index, request);
         }
-        Some(turn | index)
+        Some(generation | index)
     }
 
     /// Queues the acknowledgement of a datagram. Beyond the limit it is dropped, as UDP may do
     /// anyway.
-    pub fn acknowledged(&self, from: SocketAddr, number: u64) {
+    pub fn queue_ack(&self, from: SocketAddr, number: u64) {
         let mut inner = self.0.inner.borrow_mut();
         if inner.acks.len() < DATAGRAMS_RECEIVED_MAX {
             inner.acks.push_back((from, number));
@@ -160,29 +159,27 @@ impl ShardClient {
     /// True if a reply has not been taken by its task yet.
     #[cfg(test)]
     fn has_replies(&self) -> bool {
-        self.0.inner.borrow().pending.iter().any(|(_, waiting)| waiting.reply.is_some())
+        self.0.inner.borrow().pending.iter().any(|(_, call)| call.reply.is_some())
     }
 
     /// Delivers the reply to a call. Called by the reactor.
-    pub fn complete(&self, ticket: u32, answer: CallResult) {
+    pub fn complete(&self, ticket: u32, reply: CallResult) {
         let mut inner = self.0.inner.borrow_mut();
-        let waiting =
-            inner.pending.get_mut(index_of(ticket)).filter(|waiting| waiting.ticket == ticket);
-        let Some(waiting) = waiting else { return };
-        if let Some(then) = waiting.then.take() {
+        let call = inner.pending.get_mut(index_of(ticket)).filter(|call| call.ticket == ticket);
+        let Some(call) = call else { return };
+        if let Some(then) = call.then.take() {
             inner.pending.remove(index_of(ticket));
             drop(inner);
-            return then(answer);
+            return then(reply);
         }
-        waiting.reply = Some(answer);
-        if let Some(waker) = waiting.waker.take() {
+        call.reply = Some(reply);
+        if let Some(waker) = call.waker.take() {
             drop(inner);
             waker.wake();
         }
     }
 }
 
-/// The future of a call's reply.
 #[derive(Debug)]
 pub struct ReplyFuture<'a> {
     shard_client: &'a ShardClient,
@@ -209,12 +206,12 @@ impl Future for ReplyFuture<'_> {
             return Poll::Ready(busy());
         };
         let mut inner = shard_client.0.inner.borrow_mut();
-        let waiting = &mut inner.pending[index_of(ticket)];
-        if let Some(answer) = waiting.reply.take() {
+        let call = &mut inner.pending[index_of(ticket)];
+        if let Some(reply) = call.reply.take() {
             self.cancel = None;
-            return Poll::Ready(answer);
+            return Poll::Ready(reply);
         }
-        waiting.waker = Some(cx.waker().clone());
+        call.waker = Some(cx.waker().clone());
         Poll::Pending
     }
 }
@@ -251,14 +248,14 @@ mod tests {
     #[test]
     fn completed_call_frees_its_slot() {
         let shard_client = shard_client();
-        let mut asked = Box::pin(shard_client.call(call()));
-        assert!(block_on(poll_once(&mut asked)).is_none());
+        let mut future = Box::pin(shard_client.call(call()));
+        assert!(block_on(poll_once(&mut future)).is_none());
         let (ticket, _) = shard_client.take_call().expect("handed in");
         assert!(shard_client.take_call().is_none() && shard_client.is_idle());
         assert!(!shard_client.has_replies());
         shard_client.complete(ticket, CallResult::Done);
         assert!(shard_client.has_replies());
-        assert_eq!(block_on(asked), CallResult::Done);
+        assert_eq!(block_on(future), CallResult::Done);
         assert_eq!((shard_client.in_flight(), shard_client.has_replies()), (0, false));
         // A late second reply is dropped, even if another call uses the same index now.
         let mut next = Box::pin(shard_client.call(call()));
@@ -272,7 +269,7 @@ mod tests {
         let shard_client = shard_client();
         let seen = Rc::<RefCell<Vec<CallResult>>>::default();
         let then = Rc::clone(&seen);
-        shard_client.call_then(call(), move |answer| then.borrow_mut().push(answer));
+        shard_client.call_then(call(), move |reply| then.borrow_mut().push(reply));
         let (ticket, _) = shard_client.take_call().expect("handed in");
         assert!(seen.borrow().is_empty());
         shard_client.complete(ticket, CallResult::Done);
@@ -284,9 +281,9 @@ mod tests {
     #[test]
     fn dropped_call_frees_its_slot() {
         let shard_client = shard_client();
-        let mut asked = Box::pin(shard_client.call(call()));
-        assert!(block_on(poll_once(&mut asked)).is_none());
-        drop(asked);
+        let mut future = Box::pin(shard_client.call(call()));
+        assert!(block_on(poll_once(&mut future)).is_none());
+        drop(future);
         assert_eq!(shard_client.in_flight(), 0);
         let (ticket, _) = shard_client.take_call().expect("it is carried out");
         shard_client.complete(ticket, CallResult::Done);
@@ -295,21 +292,21 @@ mod tests {
     #[test]
     fn dropped_long_poll_sends_one_cancellation() {
         let shard_client = shard_client();
-        let mut asked = Box::pin(shard_client.call_cancellable(call(), call()));
-        assert!(block_on(poll_once(&mut asked)).is_none());
+        let mut future = Box::pin(shard_client.call_cancellable(call(), call()));
+        assert!(block_on(poll_once(&mut future)).is_none());
         let (ticket, _) = shard_client.take_call().expect("handed in");
-        drop(asked);
+        drop(future);
         assert_eq!(shard_client.take_call(), Some((ticket, call())), "nobody waits any more");
         // After a reply, read or not, dropping the future sends nothing.
         for read in [false, true] {
-            let mut asked = Box::pin(shard_client.call_cancellable(call(), call()));
-            assert!(block_on(poll_once(&mut asked)).is_none());
+            let mut future = Box::pin(shard_client.call_cancellable(call(), call()));
+            assert!(block_on(poll_once(&mut future)).is_none());
             let (ticket, _) = shard_client.take_call().expect("handed in");
             shard_client.complete(ticket, CallResult::Done);
             if read {
-                assert_eq!(block_on(&mut asked), CallResult::Done);
+                assert_eq!(block_on(&mut future), CallResult::Done);
             }
-            drop(asked);
+            drop(future);
             assert_eq!((shard_client.take_call(), shard_client.has_replies()), (None, false));
         }
     }
@@ -319,11 +316,11 @@ mod tests {
         let shard_client = shard_client();
         let mut all: Vec<_> =
             (0..CALLS_IN_FLIGHT_MAX).map(|_| Box::pin(shard_client.call(call()))).collect();
-        for asked in &mut all {
-            assert!(block_on(poll_once(asked)).is_none());
+        for future in &mut all {
+            assert!(block_on(poll_once(future)).is_none());
         }
         match block_on(shard_client.call(call())) {
-            CallResult::Rejected(refused) => assert_eq!(refused.reason, ErrorKind::Busy),
+            CallResult::Rejected(error) => assert_eq!(error.reason, ErrorKind::Busy),
             other => panic!("{other:?}"),
         }
     }
@@ -332,7 +329,7 @@ mod tests {
     fn acknowledgements_are_bounded() {
         let shard_client = shard_client();
         for number in 0..=DATAGRAMS_RECEIVED_MAX as u64 {
-            shard_client.acknowledged("127.0.0.1:1".parse().unwrap(), number);
+            shard_client.queue_ack("127.0.0.1:1".parse().unwrap(), number);
         }
         let taken = std::iter::from_fn(|| shard_client.take_ack()).count();
         assert_eq!(taken, DATAGRAMS_RECEIVED_MAX);

@@ -310,13 +310,12 @@ impl TaskCalls {
         calls.push_back((stream, metadata));
     }
 
-    /// Removes and returns the metadata of a call.
     fn take_metadata(&self, conn: ConnKey, stream: u32) -> Option<Metadata> {
         let mut all = self.0.metadata.borrow_mut();
-        let of = all.get_mut(&conn)?;
-        let position = of.iter().position(|(of, _)| *of == stream);
-        let metadata = position.and_then(|at| of.remove(at)).map(|(_, metadata)| metadata);
-        if of.is_empty() {
+        let calls = all.get_mut(&conn)?;
+        let position = calls.iter().position(|(calls, _)| *calls == stream);
+        let metadata = position.and_then(|at| calls.remove(at)).map(|(_, metadata)| metadata);
+        if calls.is_empty() {
             all.remove(&conn);
         }
         metadata
@@ -353,21 +352,21 @@ impl TaskCalls {
         let flow = Rc::new(Flow::default());
         let client = Client { reply, flow: Rc::clone(&flow) };
         let metadata = self.take_metadata(conn, stream).unwrap_or_default();
-        let waiting = Rc::<InboxQueue>::default();
-        let inbox = Inbox::new(&waiting, &self.0.inbox_bytes);
+        let queue = Rc::<InboxQueue>::default();
+        let inbox = Inbox::new(&queue, &self.0.inbox_bytes);
         let call = Call { method, message, inbox, metadata, peer, client };
         let _task = executor::spawn(handler.handle(call));
         if calls.capacity() == 0 {
             // Most connections have one stream, and many may be idle.
             calls.reserve_exact(1);
         }
-        calls.push(RunningCall { stream, flow, inbox: waiting, _task });
+        calls.push(RunningCall { stream, flow, inbox: queue, _task });
     }
 
     /// The client has half-closed a stream.
     pub(super) fn half_closed(&self, conn: ConnKey, stream: u32) {
         let all = self.0.running.borrow();
-        let running = all.get(&conn).and_then(|all| all.iter().find(|of| of.stream == stream));
+        let running = all.get(&conn).and_then(|all| all.iter().find(|call| call.stream == stream));
         if let Some(running) = running {
             return running.inbox.end();
         }
@@ -405,8 +404,8 @@ impl TaskCalls {
             self.0.metadata.borrow_mut().remove(&conn);
         }
         if !self.0.running.borrow().is_empty() {
-            let gone = self.0.running.borrow_mut().remove(&conn);
-            drop(gone);
+            let removed = self.0.running.borrow_mut().remove(&conn);
+            drop(removed);
         }
     }
 

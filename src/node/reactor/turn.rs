@@ -3,7 +3,7 @@
 use super::core_state::CoreState;
 use super::limits::{
     BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, MESH_PER_TURN_MAX, OUTSTANDING_BYTES_MAX,
-    PUSHES_IN_A_ROW, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT, PUSHES_WITH_PENDING_INPUT,
+    PUSH_BURST_MAX, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT, PUSHES_WITH_PENDING_INPUT,
     STOP_HOLD_MS_MAX, STOP_POLL_MS,
 };
 use super::locks::LockService;
@@ -25,12 +25,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
-/// The event loop of one core, and its state.
 pub struct Reactor {
     pub engine: Engine,
     pub core_state: CoreState,
     pub port: Port<CoreRequest, CoreReply>,
-    pub lanes: QueueLimits,
+    pub queue_limits: QueueLimits,
     pub parker: Parker,
     pub stop: Stop,
     /// How long a stopping node waits for clients to disconnect.
@@ -38,7 +37,7 @@ pub struct Reactor {
     pub report: MetricsReporter,
     /// Free capacity for changes in the channel to each core; updated before each drain.
     pub capacity: Vec<usize>,
-    /// How many more pushes may be sent before input is read again; starts at [`PUSHES_IN_A_ROW`].
+    /// How many more pushes may be sent before input is read again; starts at [`PUSH_BURST_MAX`].
     pub push_budget: usize,
     /// When the node began to stop.
     pub stopping_since_ms: Option<u64>,
@@ -91,12 +90,13 @@ impl Reactor {
                 if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
             let (port, stop, shard_client) =
                 (&self.port, &self.stop, &self.core_state.shard_client);
-            let (authenticator, held) = (&self.core_state.authenticator, &self.core_state.held);
+            let (authenticator, deferred) =
+                (&self.core_state.authenticator, &self.core_state.deferred);
             let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
             let replica = &self.replica;
             let is_idle = || {
                 let keeps_running = stopping || stop.phase() == Phase::Running;
-                let calls_idle = authenticator.is_idle() && held.is_idle() && prober.is_idle();
+                let calls_idle = authenticator.is_idle() && deferred.is_idle() && prober.is_idle();
                 let calls_idle = calls_idle && tasks.is_idle();
                 let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_idle());
                 port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && keeps_running
@@ -169,22 +169,22 @@ impl Reactor {
     /// turn.
     fn take_calls(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
-        let mut taken = core_state.resume_deferred(sends);
+        let mut count = core_state.resume_deferred(sends);
         while let Some((from, number)) = core_state.shard_client.take_ack() {
             core_state.dispatch(sends, Message::Acknowledged { from, number });
-            taken += 1;
+            count += 1;
         }
         while let Some((ticket, outcome)) = core_state.prober.take() {
             core_state.dispatch(sends, Message::Checked { ticket, outcome });
-            taken += 1;
+            count += 1;
         }
         for _ in 0..CALLS_PER_TURN_MAX {
             let Some((ticket, call)) = core_state.shard_client.take_call() else { break };
             core_state.dispatch(sends, Message::ApiCall { ticket, call });
-            taken += 1;
+            count += 1;
         }
         // Some task calls complete as soon as the shard has replied.
-        taken + core_state.take_task_output(sends)
+        count + core_state.take_task_output(sends)
     }
 
     /// Opens the gRPC port only after the log is replayed: SDKs take longer to retry a server that
@@ -205,14 +205,14 @@ impl Reactor {
     /// Handles messages of the Raft group, a bounded number per turn.
     fn handle_raft_messages(&mut self) -> usize {
         let Some(replica) = &self.replica else { return 0 };
-        let mut taken = 0;
-        while taken < MESH_PER_TURN_MAX
+        let mut count = 0;
+        while count < MESH_PER_TURN_MAX
             && let Some(message) = replica.take()
         {
-            taken += 1;
+            count += 1;
             self.core_state.dispatch(self.engine.sends(), message);
         }
-        taken
+        count
     }
 
     /// Sends pushes, changes and requests that waited for capacity.
@@ -239,7 +239,7 @@ impl Reactor {
             pushes -= step;
             self.push_budget = self.push_budget.saturating_sub(step);
             if !self.core_state.shard.has_work() {
-                self.push_budget = PUSHES_IN_A_ROW;
+                self.push_budget = PUSH_BURST_MAX;
                 return;
             }
             if self.core_state.shard.has_more_pushes_than(self.push_budget) {
@@ -256,7 +256,8 @@ impl Reactor {
 
     fn drain_shard(&mut self, pushes: usize) {
         self.port.report_reply_capacity(|core, free| {
-            self.capacity[usize::from(core.0)] = free.saturating_sub(self.lanes.requests_max);
+            self.capacity[usize::from(core.0)] =
+                free.saturating_sub(self.queue_limits.requests_max);
         });
         self.core_state.drain(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
     }

@@ -8,7 +8,7 @@ const SAMPLE_INTERVAL_NS: u64 = 1_000_000;
 
 #[derive(Debug)]
 pub(super) struct TurnTimer {
-    began_ns: u64,
+    started_ns: u64,
     sampled_ns: u64,
     cpu_us: u64,
 }
@@ -16,13 +16,13 @@ pub(super) struct TurnTimer {
 impl TurnTimer {
     /// Must be called on the core's thread.
     pub fn new(now_ns: u64) -> Self {
-        Self { began_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
+        Self { started_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
     }
 
     /// Starts a turn. Returns the microseconds of the previous one, unless it was short.
     #[inline]
     pub fn begin(&mut self, now_ns: u64) -> Option<u64> {
-        let wall_ns = now_ns - std::mem::replace(&mut self.began_ns, now_ns);
+        let wall_ns = now_ns - std::mem::replace(&mut self.started_ns, now_ns);
         if now_ns - self.sampled_ns < SAMPLE_INTERVAL_NS {
             return None;
         }

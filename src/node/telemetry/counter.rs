@@ -24,7 +24,6 @@ macro_rules! entries {
         impl $kind {
             /// All, in the order of their discriminants. Those of one family are adjacent.
             pub const ALL: &[$kind] = &[$($( $kind::$id, )*)*];
-            /// Their number.
             pub const COUNT: usize = Self::ALL.len();
             const ENTRIES: [Entry; Self::COUNT] = [$($( Entry {
                 family: $family,
@@ -32,7 +31,6 @@ macro_rules! entries {
                 help: $help,
             }, )*)*];
 
-            /// The exported name.
             pub const fn entry(self) -> Entry {
                 Self::ENTRIES[self as usize]
             }

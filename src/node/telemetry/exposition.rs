@@ -9,7 +9,7 @@ use crate::telemetry::members::{Member, MemberStatus};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::process::Process;
 use crate::telemetry::request::{self, BUCKET_BOUNDS_US, OUTCOMES};
-use crate::telemetry::tally::{GaugeFamily, SharedCounter};
+use crate::telemetry::shared_counter::{GaugeFamily, SharedCounter};
 use nacre_proto::request::Kind;
 use nacre_shards::limits::{
     HEARTBEATS_PER_CORE_MAX, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX, POLLS_PER_CORE_MAX,
@@ -122,7 +122,7 @@ impl Collector for Scrape {
         self.limits(out)?;
         self.members(out)?;
         self.handshakes(out)?;
-        self.tallies(out)?;
+        self.sources(out)?;
         reference::write(self, out)?;
         self.host(out)
     }
@@ -135,8 +135,8 @@ impl Scrape {
             for counter in family {
                 let (entry, total) = (counter.entry(), self.metrics.counter(*counter));
                 match entry.family.ends_with("_seconds") {
-                    true => one_counter(&mut metric, entry.labels, seconds(total))?,
-                    false => one_counter(&mut metric, entry.labels, total)?,
+                    true => write_counter(&mut metric, entry.labels, seconds(total))?,
+                    false => write_counter(&mut metric, entry.labels, total)?,
                 }
             }
         }
@@ -147,7 +147,7 @@ impl Scrape {
         for family in Gauge::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
             let mut metric = describe(out, family[0].entry(), MetricType::Gauge)?;
             for gauge in family {
-                one_gauge(&mut metric, gauge.entry().labels, self.metrics.gauge(*gauge))?;
+                write_gauge(&mut metric, gauge.entry().labels, self.metrics.gauge(*gauge))?;
             }
         }
         Ok(())
@@ -158,7 +158,7 @@ impl Scrape {
         let mut metric =
             out.encode_descriptor("nacre_http2_closed", help, None, MetricType::Counter)?;
         for (reason, count) in self.metrics.http2_closed() {
-            one_counter(&mut metric, &[("reason", reason)], count)?;
+            write_counter(&mut metric, &[("reason", reason)], count)?;
         }
         Ok(())
     }
@@ -169,13 +169,13 @@ impl Scrape {
             out.encode_descriptor("nacre_core_busy_seconds", help, None, MetricType::Counter)?;
         for (core, busy_us) in self.metrics.busy_us_by_core().enumerate() {
             let core = core.to_string();
-            one_counter(&mut metric, &[("core", core.as_str())], seconds(busy_us))?;
+            write_counter(&mut metric, &[("core", core.as_str())], seconds(busy_us))?;
         }
         let name = "nacre_core_longest_turn_seconds";
         let help = "CPU time of the longest event loop iteration in the last one to two minutes";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (core, cpu_us) in self.metrics.longest_turn_us_by_core().enumerate() {
-            one_gauge(&mut metric, &[("core", core.to_string().as_str())], seconds(cpu_us))?;
+            write_gauge(&mut metric, &[("core", core.to_string().as_str())], seconds(cpu_us))?;
         }
         Ok(())
     }
@@ -195,7 +195,7 @@ impl Scrape {
             let bounds = BUCKET_BOUNDS_US.iter().map(|us| seconds(*us)).chain([f64::INFINITY]);
             let buckets: Vec<_> = bounds.zip(counts).collect();
             let labels: Labels = &[("type", request::tag(kind).class)];
-            one_histogram(&mut metric, labels, seconds(sum_us), count, &buckets)?;
+            write_histogram(&mut metric, labels, seconds(sum_us), count, &buckets)?;
         }
         Ok(())
     }
@@ -216,7 +216,7 @@ impl Scrape {
                 ("uri", path.unwrap_or("UNKNOWN")),
             ];
             if written.is_ok() {
-                written = one_timer(&mut metric, labels, sum_us, count);
+                written = write_timer(&mut metric, labels, sum_us, count);
             }
         });
         written
@@ -229,7 +229,7 @@ impl Scrape {
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (limit, used, max) in self.bounds() {
             if max > 0 {
-                one_gauge(&mut metric, &[("limit", limit)], used as f64 / max as f64)?;
+                write_gauge(&mut metric, &[("limit", limit)], used as f64 / max as f64)?;
             }
         }
         Ok(())
@@ -261,7 +261,7 @@ impl Scrape {
         let help = "CPU time of this process";
         let mut metric =
             out.encode_descriptor("process_cpu_seconds", help, None, MetricType::Counter)?;
-        one_counter(&mut metric, &[], process.cpu_seconds)?;
+        write_counter(&mut metric, &[], process.cpu_seconds)?;
         let open = process.open_files as f64;
         let open_max = process.open_files_max as f64;
         for (name, help, value) in [
@@ -283,25 +283,25 @@ impl Scrape {
             ),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            one_gauge(&mut metric, &[], value)?;
+            write_gauge(&mut metric, &[], value)?;
         }
         if self.page == Page::Full {
             let (name, help) = ("system_cpu_count", "Number of CPUs of the host");
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            one_gauge(&mut metric, &[], process.cpus as f64)?;
+            write_gauge(&mut metric, &[], process.cpus as f64)?;
         }
         let help = "Number of CPUs of the host";
         let mut metric = out.encode_descriptor("nacre_cpus", help, None, MetricType::Gauge)?;
-        one_gauge(&mut metric, &[], process.cpus as f64)?;
+        write_gauge(&mut metric, &[], process.cpus as f64)?;
         let help = "The socket engine in use, and the reason if it is not io_uring";
         let mut metric =
             out.encode_descriptor("nacre_engine_info", help, None, MetricType::Gauge)?;
-        let [engine, why] = &self.metrics.config().engine;
-        one_gauge(&mut metric, &[("engine", engine), ("why", why)], 1u64)?;
+        let [engine, reason] = &self.metrics.config().engine;
+        write_gauge(&mut metric, &[("engine", engine), ("why", reason)], 1u64)?;
         let help = "This build";
         let mut metric =
             out.encode_descriptor("nacre_build_info", help, None, MetricType::Gauge)?;
-        one_gauge(&mut metric, &[("version", env!("CARGO_PKG_VERSION"))], 1u64)
+        write_gauge(&mut metric, &[("version", env!("CARGO_PKG_VERSION"))], 1u64)
     }
 }
 
@@ -316,22 +316,22 @@ impl Scrape {
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
         for port in ports {
             for (outcome, count) in ["done", "refused"].into_iter().zip(port.totals()) {
-                one_counter(&mut metric, &[("port", port.port), ("outcome", outcome)], count)?;
+                write_counter(&mut metric, &[("port", port.port), ("outcome", outcome)], count)?;
             }
         }
         Ok(())
     }
 
-    fn tallies(&self, out: &mut DescriptorEncoder) -> fmt::Result {
-        for tallied in &self.metrics.config().sources {
-            for family in tallied.counters().chunk_by(|one, next| one.family == next.family) {
+    fn sources(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        for source in &self.metrics.config().sources {
+            for family in source.counters().chunk_by(|one, next| one.family == next.family) {
                 let SharedCounter { family: name, help, .. } = family[0];
                 let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-                for tally in family {
-                    one_counter(&mut metric, &tally.labels, tally.count())?;
+                for counter in family {
+                    write_counter(&mut metric, &counter.labels, counter.count())?;
                 }
             }
-            for GaugeFamily { name, help, series } in tallied.gauges() {
+            for GaugeFamily { name, help, series } in source.gauges() {
                 let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
                 for (mut labels, value) in series {
                     for (_, text) in &mut labels {
@@ -340,7 +340,7 @@ impl Scrape {
                     }
                     let labels: Vec<_> =
                         labels.iter().map(|(name, text)| (*name, &**text)).collect();
-                    one_gauge(&mut metric, &labels, value)?;
+                    write_gauge(&mut metric, &labels, value)?;
                 }
             }
         }
@@ -367,7 +367,7 @@ impl Scrape {
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for member in members.iter() {
-                one_gauge(&mut metric, &[("member", &member.address)], value(member))?;
+                write_gauge(&mut metric, &[("member", &member.address)], value(member))?;
             }
         }
         let cluster_members = &self.metrics.config().members;
@@ -391,7 +391,7 @@ impl Scrape {
             ),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-            one_counter(&mut metric, &[], value)?;
+            write_counter(&mut metric, &[], value)?;
         }
         Ok(())
     }
@@ -409,7 +409,7 @@ fn describe<'a>(
     out.encode_descriptor(entry.family, entry.help, None, kind)
 }
 
-fn one_counter(
+fn write_counter(
     metric: &mut MetricEncoder,
     labels: Labels,
     value: impl EncodeCounterValue,
@@ -420,7 +420,7 @@ fn one_counter(
     metric.encode_family(&labels)?.encode_counter::<[(&str, &str); 0], _, u64>(&value, None)
 }
 
-fn one_gauge(
+fn write_gauge(
     metric: &mut MetricEncoder,
     labels: Labels,
     value: impl EncodeGaugeValue,
@@ -431,7 +431,7 @@ fn one_gauge(
     metric.encode_family(&labels)?.encode_gauge(&value)
 }
 
-fn one_histogram(
+fn write_histogram(
     metric: &mut MetricEncoder,
     labels: Labels,
     sum: f64,
@@ -443,8 +443,8 @@ fn one_histogram(
 
 /// A timer of Nacos: count and sum. The library has no summary type, so it is written as a
 /// histogram with one bucket.
-fn one_timer(metric: &mut MetricEncoder, labels: Labels, sum_us: u64, count: u64) -> fmt::Result {
-    one_histogram(metric, labels, seconds(sum_us), count, &[(f64::INFINITY, count)])
+fn write_timer(metric: &mut MetricEncoder, labels: Labels, sum_us: u64, count: u64) -> fmt::Result {
+    write_histogram(metric, labels, seconds(sum_us), count, &[(f64::INFINITY, count)])
 }
 
 #[cfg(test)]

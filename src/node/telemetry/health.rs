@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 /// Interval at which streams of instance lists are ended while the lists are incomplete.
-const SHED_EVERY: Duration = Duration::from_secs(1);
+const SHED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of the node. Rarely written, read only by health endpoints.
 #[derive(Debug, Clone, Default)]
@@ -26,7 +26,6 @@ struct Flags {
     replacement: ArcSwapOption<ServerAddr>,
 }
 
-/// The values of [`Readiness`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum State {
@@ -107,9 +106,9 @@ impl Readiness {
     /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.
     pub async fn shed_streams(self, shed: impl Fn(CallError)) {
         loop {
-            sleep(SHED_EVERY).await;
-            if let Err(refused) = self.check_lists() {
-                shed(refused);
+            sleep(SHED_INTERVAL).await;
+            if let Err(error) = self.check_lists() {
+                shed(error);
             }
         }
     }
@@ -124,7 +123,6 @@ impl Readiness {
     }
 }
 
-/// The kind of a health request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probe {
     /// Succeeds whenever the process responds.
@@ -150,7 +148,6 @@ pub enum ResponseFormat {
 /// The failure text of Nacos.
 const NOT_READY: &str = "naming not in readiness";
 
-/// Builds the response to a health request.
 pub fn respond(probe: Probe, shape: ResponseFormat, state: State) -> Reply {
     let is_healthy = probe == Probe::Liveness || state == State::Up;
     match (shape, is_healthy) {
@@ -180,7 +177,7 @@ mod tests {
     fn responses_match_probe_format_and_state() {
         let ok = r#"{"code":0,"message":"success","data":"ok"}"#;
         let no = r#"{"code":30000,"message":"naming not in readiness","data":null}"#;
-        for (shape, state, status, body) in [
+        for (format, state, status, body) in [
             (ResponseFormat::Text, State::Up, 200, "OK"),
             (ResponseFormat::Text, State::Starting, 500, NOT_READY),
             (ResponseFormat::Text, State::Stopping, 500, NOT_READY),
@@ -189,11 +186,11 @@ mod tests {
             (ResponseFormat::StrictEnvelope, State::Up, 200, ok),
             (ResponseFormat::StrictEnvelope, State::Stopping, 500, no),
         ] {
-            let reply = respond(Probe::Readiness, shape, state);
-            assert_eq!(reply.status(), status, "{shape:?} {state:?}");
-            assert_eq!(reply.body().bytes(), body.as_bytes(), "{shape:?} {state:?}");
-            let alive = respond(Probe::Liveness, shape, state);
-            assert_eq!(alive.status(), 200, "{shape:?} {state:?}");
+            let reply = respond(Probe::Readiness, format, state);
+            assert_eq!(reply.status(), status, "{format:?} {state:?}");
+            assert_eq!(reply.body().bytes(), body.as_bytes(), "{format:?} {state:?}");
+            let alive = respond(Probe::Liveness, format, state);
+            assert_eq!(alive.status(), 200, "{format:?} {state:?}");
             assert!(
                 alive.body().bytes().to_ascii_lowercase().ends_with(b"ok\"}")
                     || alive.body().bytes() == b"OK"

@@ -15,10 +15,8 @@ const LATENCY_NS_MAX: u64 = 60_000_000_000;
 const UNIT_BITS: u32 = 5;
 const PRECISION_BITS: u32 = 7;
 
-/// The number of buckets.
 pub(super) const BUCKETS: usize = bucket(LATENCY_NS_MAX) + 1;
 
-/// The bucket of a latency.
 pub(super) const fn bucket(latency_ns: u64) -> usize {
     let latency_ns = if latency_ns < LATENCY_NS_MAX { latency_ns } else { LATENCY_NS_MAX };
     let units = latency_ns >> UNIT_BITS;

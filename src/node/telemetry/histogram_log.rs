@@ -37,9 +37,6 @@ pub fn reset(metrics: &Metrics, epoch: Epoch) {
 }
 
 /// The values since the last reset, or since the start.
-///
-/// # Errors
-/// The library failed to encode a histogram.
 pub fn export(metrics: &Metrics, epoch: Epoch) -> io::Result<Vec<u8>> {
     let baseline = metrics.baseline.0.load_full();
     let length = Duration::from_millis(epoch.elapsed_ms().saturating_sub(baseline.at_ms));

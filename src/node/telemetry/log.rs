@@ -21,7 +21,6 @@ const WATCHED: &str = "nacre::watched=info";
 /// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
 const KUBE: &str = "kube_client=off,kube_runtime=off";
 
-/// Why logging was not configured.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     #[error(transparent)]
@@ -47,9 +46,6 @@ pub fn init(filter: Option<&str>, json: bool) -> Result<(), LogError> {
 }
 
 /// As [`init`], but the text format reaches standard error through `writer`.
-///
-/// # Errors
-/// See [`init`].
 pub fn init_with<W: io::Write + 'static>(
     filter: Option<&str>,
     json: bool,
@@ -63,7 +59,7 @@ pub fn init_with<W: io::Write + 'static>(
         // The subscriber would report a failed write with `eprintln!`, which panics.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());
-    let done = if json {
+    let result = if json {
         let lines = lines.json().with_writer(|| JsonStderr).with_filter_reloading();
         store_reload_handle(lines.reload_handle());
         lines.try_init()
@@ -72,7 +68,7 @@ pub fn init_with<W: io::Write + 'static>(
         store_reload_handle(lines.reload_handle());
         lines.try_init()
     };
-    done.map_err(LogError::Init)
+    result.map_err(LogError::Init)
 }
 
 type Change = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
@@ -139,15 +135,15 @@ pub fn set_level(name: &str, level: &str) -> Result<(), LogError> {
 
 fn directive(name: &str, level: &str) -> Result<String, LogError> {
     const LEVELS: [&str; 7] = ["OFF", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "ALL"];
-    let is_it = |known: &&&str| known.eq_ignore_ascii_case(level);
-    let level = LEVELS.iter().find(is_it).ok_or(LogError::Level)?;
+    let is_match = |candidate: &&&str| candidate.eq_ignore_ascii_case(level);
+    let level = LEVELS.iter().find(is_match).ok_or(LogError::Level)?;
     let level = if *level == "ALL" { "TRACE" } else { level };
     if name.eq_ignore_ascii_case("root") {
         return Ok(level.to_ascii_lowercase());
     }
     // Names such as `config-dump` or `naming-push` map to the target of their prefix.
-    let part = TARGETS.iter().find(|(known, _)| {
-        let rest = name.strip_prefix(known);
+    let part = TARGETS.iter().find(|(candidate, _)| {
+        let rest = name.strip_prefix(candidate);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     });
     let (_, target) = part.ok_or(LogError::Name)?;

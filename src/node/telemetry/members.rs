@@ -25,7 +25,6 @@ pub struct Member {
     pub clients: Option<u64>,
 }
 
-/// Whether a member is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberStatus {
     /// This node.
@@ -38,7 +37,8 @@ pub enum MemberStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClusterHealth {
     pub has_quorum: bool,
-    /// A quorum may be running that does not learn of the heartbeats that this node receives.
+    /// A quorum may be running behind a partition, and not see the heartbeats that this node
+    /// receives.
     pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.

@@ -12,7 +12,7 @@ use crate::telemetry::histogram_log::Baseline;
 use crate::telemetry::history::History;
 use crate::telemetry::members::Members;
 use crate::telemetry::request::{self, BUCKETS, KINDS, METHODS, OUTCOMES, STATUSES};
-use crate::telemetry::tally::MetricSource;
+use crate::telemetry::shared_counter::MetricSource;
 use nacre_proto::request::Kind;
 use nacre_transport::tls::handshakes::HandshakeStats;
 use std::ops::Deref;
@@ -42,7 +42,7 @@ impl Cell {
         self.set(self.get().wrapping_add(count));
     }
 
-    fn at_least(&self, value: u64) {
+    fn raise_to(&self, value: u64) {
         if value > self.get() {
             self.set(value);
         }
@@ -107,12 +107,10 @@ impl CoreMetrics {
         }
     }
 
-    /// Adds one.
     pub fn inc(&self, counter: Counter) {
         self.add(counter, 1);
     }
 
-    /// Adds `count`.
     pub fn add(&self, counter: Counter, count: u64) {
         self.counters[counter as usize].add(count);
     }
@@ -134,10 +132,9 @@ impl CoreMetrics {
         row.count[column].add(1);
         row.sum_us[column].add(latency_us);
         row.buckets[request::bucket(latency_us)].add(1);
-        row.max_us.at_least(latency_us);
+        row.max_us.raise_to(latency_us);
     }
 
-    /// Records a value in a latency histogram.
     #[inline]
     pub fn latency(&self, series: Series, latency_ns: u64) {
         let allocate = || (0..histogram::BUCKETS).map(|_| Cell::default()).collect();
@@ -168,13 +165,12 @@ impl CoreMetrics {
 
     /// Records the CPU time of a turn.
     pub fn turn(&self, cpu_us: u64) {
-        self.longest_turn_us[0].at_least(cpu_us);
+        self.longest_turn_us[0].raise_to(cpu_us);
         if cpu_us > TURN_BUDGET_US {
             self.inc(Counter::LongTurns);
         }
     }
 
-    /// Sets the number of connections closed for an HTTP/2 reason.
     pub fn set_http2_closed(&self, reason: usize, total: u64) {
         if let Some(cell) = self.http2_closed.get(reason) {
             cell.set(total);
@@ -207,7 +203,6 @@ pub struct MetricsConfig {
     pub bounds: Bounds,
     /// The name of the socket engine, and why it is not io_uring.
     pub engine: [String; 2],
-    /// The nodes of the cluster.
     pub members: Members,
     pub readiness: Readiness,
     /// Handshake counters of each TLS port.
@@ -217,7 +212,6 @@ pub struct MetricsConfig {
 }
 
 impl MetricsConfig {
-    /// Adds a component with its own counters.
     pub fn with_source(mut self, source: Arc<dyn MetricSource>) -> Self {
         self.sources.push(source);
         self
@@ -235,7 +229,6 @@ pub struct Bounds {
     pub reserve_bytes: u64,
 }
 
-/// The metrics of all cores.
 #[derive(Debug)]
 pub struct Metrics {
     cores: Box<[CoreMetrics]>,
@@ -244,7 +237,7 @@ pub struct Metrics {
     pub history: History,
 }
 
-/// Access of one core to its own metrics.
+/// A core's handle to its own metrics.
 #[derive(Debug, Clone)]
 pub struct Core {
     metrics: Arc<Metrics>,
@@ -267,13 +260,11 @@ impl Deref for Core {
 }
 
 impl Metrics {
-    /// Metrics for this many cores.
     pub fn new(cores: usize, http2_reasons: &[&'static str]) -> Arc<Metrics> {
         let http2_reasons = http2_reasons.to_vec();
         Metrics::with_config(cores, MetricsConfig { http2_reasons, ..MetricsConfig::default() })
     }
 
-    /// Like [`Metrics::new`], with all lists and limits.
     pub fn with_config(cores: usize, config: MetricsConfig) -> Arc<Metrics> {
         let cores = (0..cores).map(|_| CoreMetrics::new(&config)).collect();
         Arc::new(Metrics {
@@ -290,7 +281,6 @@ impl Metrics {
         Core { metrics: Arc::clone(self), core }
     }
 
-    /// The value given to [`Metrics::with_config`].
     pub fn config(&self) -> &MetricsConfig {
         &self.config
     }
@@ -311,7 +301,6 @@ impl Metrics {
         self.sum(|core| core.gauges[gauge as usize].get())
     }
 
-    /// The gRPC connections.
     pub fn connections(&self) -> u64 {
         CONNECTIONS.iter().map(|gauge| self.gauge(*gauge)).sum()
     }
@@ -321,12 +310,10 @@ impl Metrics {
         self.highest(|core| core.gauges[gauge as usize].get())
     }
 
-    /// The configured limits.
     pub fn bounds(&self) -> &Bounds {
         &self.config.bounds
     }
 
-    /// The number of cores.
     pub fn cores(&self) -> usize {
         self.cores.len()
     }
@@ -342,9 +329,9 @@ impl Metrics {
             }
             for method in 0..METHODS {
                 for status in 0..STATUSES {
-                    let sum = |of: fn(&PerPath) -> &[[Cell; STATUSES]; METHODS]| {
+                    let sum = |cells: fn(&PerPath) -> &[[Cell; STATUSES]; METHODS]| {
                         self.sum(|core| {
-                            core.paths[at].get().map_or(0, |path| of(path)[method][status].get())
+                            core.paths[at].get().map_or(0, |path| cells(path)[method][status].get())
                         })
                     };
                     let count = sum(|path| &path.count);
@@ -390,10 +377,10 @@ impl Metrics {
     /// The maximum latency of a type in the last one to two minutes.
     pub fn max_us(&self, kind: Kind) -> u64 {
         let row = request::tag(kind).index;
-        let of = |core: &CoreMetrics| {
+        let core_max = |core: &CoreMetrics| {
             core.kinds[row].max_us.get().max(core.kinds[row].max_before_us.get())
         };
-        self.highest(of)
+        self.highest(core_max)
     }
 
     /// Number, sum and maximum of the times until pushes were acknowledged.
@@ -415,12 +402,11 @@ impl Metrics {
             .map(|core| core.longest_turn_us[0].get().max(core.longest_turn_us[1].get()))
     }
 
-    /// Forgets the longest turns. A turn that ends at the same moment may be kept or lost.
+    /// Resets the longest turns. A turn that ends concurrently may be kept or lost.
     pub(super) fn reset_longest_turns(&self) {
         self.cores.iter().flat_map(|core| &core.longest_turn_us).for_each(|cell| cell.set(0));
     }
 
-    /// Connections closed, by HTTP/2 reason.
     pub fn http2_closed(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let reasons = self.config.http2_reasons.iter();
         reasons
@@ -487,8 +473,8 @@ mod tests {
 
     #[test]
     fn counts_paths_by_method_and_status() {
-        let shape = MetricsConfig { paths: vec!["/a", "/b"], ..MetricsConfig::default() };
-        let metrics = Metrics::with_config(2, shape);
+        let config = MetricsConfig { paths: vec!["/a", "/b"], ..MetricsConfig::default() };
+        let metrics = Metrics::with_config(2, config);
         metrics.core(0).path(1, "GET", 200, 7);
         metrics.core(1).path(1, "GET", 200, 5);
         metrics.core(1).path(1, "POST", 418, 3);

@@ -43,7 +43,6 @@ const TICKS: f64 = 100.0;
 const PAGE_BYTES: u64 = 4_096;
 
 impl Process {
-    /// Reads all values.
     pub fn read() -> Process {
         let file = |path| fs::read_to_string(path).unwrap_or_default();
         let mut process = parse(
@@ -62,10 +61,10 @@ impl Process {
 
 /// Share of the machine's memory in use, 0 to 1; 0 if it cannot be read.
 pub fn memory_share() -> f64 {
-    used(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
+    used_share(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
 }
 
-fn used(meminfo: &str) -> f64 {
+fn used_share(meminfo: &str) -> f64 {
     let (all, free) = (line(meminfo, "MemTotal:"), line(meminfo, "MemAvailable:"));
     match (all.map(first_number), free.map(first_number)) {
         (Some(all), Some(free)) if all > 0.0 => (all - free) / all,
@@ -163,7 +162,10 @@ mod tests {
     #[test]
     fn unreadable_files_are_zeros() {
         assert_eq!(parse("", "", "", "", "", 0.0), Process::default());
-        assert_eq!((used(""), used("MemTotal: 8 kB\nMemAvailable: 6 kB\n")), (0.0, 0.25));
+        assert_eq!(
+            (used_share(""), used_share("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),
+            (0.0, 0.25)
+        );
         parse("1 (x", "Max open files", "cpu x\nbtime", "x", "", 0.0);
     }
 }

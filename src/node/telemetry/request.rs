@@ -83,7 +83,6 @@ const STATUS_TAGS: [(u16, &str, &str); 13] = [
 /// Number of columns: the known statuses and "other".
 pub const STATUSES: usize = STATUS_TAGS.len() + 1;
 
-/// The column of an HTTP status.
 pub fn status(status: u16) -> usize {
     STATUS_TAGS.iter().position(|(known, ..)| *known == status).unwrap_or(STATUS_TAGS.len())
 }
@@ -96,10 +95,9 @@ pub fn status_tag(column: usize) -> (&'static str, &'static str) {
 /// Methods that are counted separately; all others share the last one.
 pub const METHOD_TAGS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "UNKNOWN"];
 
-/// Their number.
 pub const METHODS: usize = METHOD_TAGS.len();
 
-/// The number of a method.
+/// The index of a method in [`METHOD_TAGS`].
 pub fn method(method: &str) -> usize {
     METHOD_TAGS.iter().position(|known| *known == method).unwrap_or(METHODS - 1)
 }

@@ -32,18 +32,14 @@ pub struct TargetLoad {
     pub cores: Option<u64>,
 }
 
-/// The result of comparing a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingStatus {
-    /// It has the recommended value.
     Good,
-    /// It should be changed.
     Change,
     /// No value is recommended, or this host does not have the setting.
     Info,
 }
 
-/// One setting and its recommended value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     pub setting: &'static str,
@@ -55,13 +51,12 @@ pub struct Row {
     pub command: String,
 }
 
-/// Compares all settings with their recommended values.
 pub fn evaluate(host: &HostInfo, load: &TargetLoad) -> Vec<Row> {
     rows::all(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
 }
 
 /// The comparison as text. Also returns true if nothing needs to be changed.
-pub fn page(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
+pub fn render_report(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
     let rows = evaluate(host, load);
     let cores = load.cores.unwrap_or(host.cores).max(1);
     let mut text = format!("Host settings (clients: {}, cores: {cores})\n", load.clients);
@@ -78,7 +73,7 @@ pub fn page(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
         };
         text += &line(status, row.setting, &row.current, &row.recommended);
         if row.status == SettingStatus::Change {
-            // Writing to text cannot fail.
+            // Writing to a `String` cannot fail.
             let _ = writeln!(
                 text,
                 "          reason: {}\n          remedy: {}",
@@ -86,13 +81,13 @@ pub fn page(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
             );
         }
     }
-    let enough = memory(host, load.clients, &mut text);
+    let enough = append_memory_budget(host, load.clients, &mut text);
     let is_tuned = rows.iter().all(|row| row.status != SettingStatus::Change);
     (text, is_tuned && enough)
 }
 
 /// Appends the memory budget. Returns true if the host has enough memory.
-fn memory(host: &HostInfo, clients: u64, text: &mut String) -> bool {
+fn append_memory_budget(host: &HostInfo, clients: u64, text: &mut String) -> bool {
     let parts = [
         ("kernel, sockets", KERNEL_BYTES_PER_CLIENT * clients),
         ("kernel, buffers at full load", BUFFER_BYTES_PER_CLIENT * clients),
@@ -123,26 +118,26 @@ mod tests {
     }
 
     #[test]
-    fn page_lists_every_setting_and_remedy() {
-        let mut facts = HostInfo::default();
-        facts.set("net.core.somaxconn", "128");
-        facts.memory_available = 1 << 40;
-        let (text, settled) = page(&facts, &load(1_000_000));
-        assert!(!settled);
+    fn report_lists_every_setting_and_remedy() {
+        let mut host = HostInfo::default();
+        host.set("net.core.somaxconn", "128");
+        host.memory_available = 1 << 40;
+        let (text, is_tuned) = render_report(&host, &load(1_000_000));
+        assert!(!is_tuned);
         assert!(text.contains("sysctl -w net.core.somaxconn=4096"), "{text}");
         assert!(text.contains("9015 MiB") || text.contains("sum"), "{text}");
-        for row in evaluate(&facts, &load(1_000_000)) {
+        for row in evaluate(&host, &load(1_000_000)) {
             assert!(text.contains(row.setting), "{}", row.setting);
         }
     }
 
     #[test]
     fn memory_budget_is_compared_with_available_memory() {
-        let mut facts = HostInfo { memory_available: 9 << 30, ..HostInfo::default() };
+        let mut host = HostInfo { memory_available: 9 << 30, ..HostInfo::default() };
         let mut text = String::new();
-        assert!(memory(&facts, 1_000_000, &mut text), "{text}");
-        facts.memory_available = 8 << 30;
-        assert!(!memory(&facts, 1_000_000, &mut text), "{text}");
-        assert!(memory(&facts, 10_000, &mut text), "{text}");
+        assert!(append_memory_budget(&host, 1_000_000, &mut text), "{text}");
+        host.memory_available = 8 << 30;
+        assert!(!append_memory_budget(&host, 1_000_000, &mut text), "{text}");
+        assert!(append_memory_budget(&host, 10_000, &mut text), "{text}");
     }
 }

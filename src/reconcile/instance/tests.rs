@@ -26,7 +26,7 @@ struct State {
     origin: Origin,
     /// A client has registered it since the last stored baseline.
     is_unsynced: bool,
-    /// A client has registered over an instance that a stored baseline knew.
+    /// A client has registered over an instance that was in a stored baseline.
     is_claimed: bool,
 }
 
@@ -153,7 +153,7 @@ impl Simulation {
         self.results[kind] += 1;
         if kind == 0 && !self.crashes() {
             let registrations = self.registrations.in_sync(pending, &|side| self.stamp(side));
-            // A registration during an interrupted write cannot be told from that write.
+            // A registration during an interrupted write is indistinguishable from that write.
             pending.inspect(|side| self.servers[index(*side)].state.is_claimed = false);
             self.store(seen.in_sync(self.baseline.as_ref()), registrations);
         }

@@ -65,14 +65,13 @@ pub struct Metadata {
     pub schema: String,
 }
 
-/// A published config.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Config {
     #[serde(flatten)]
     pub key: Key,
     pub content: String,
-    /// Of the stored content, which differs from `content` if the server has decrypted it.
+    /// The MD5 of the stored content, which differs from `content` if the server has decrypted it.
     pub md5: String,
     pub modify_time: u64,
     #[serde(flatten)]
@@ -146,7 +145,7 @@ pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Erro
     let mut all: Vec<Summary> =
         all.map_err(|error| error.during(format_args!("failed to list namespace {namespace}")))?;
     if all.is_empty() && !session.has_namespace()? {
-        return Err(Error::Input(crate::namespace::unknown(session)));
+        return Err(Error::Input(crate::namespace::unknown_message(session)));
     }
     all.retain(|config| group.is_none_or(|group| group == config.key.group));
     all.sort_by(|one, other| one.key.cmp(&other.key));
@@ -182,10 +181,10 @@ pub fn publish(
     match session.client.call(|http| http.json(Method::Post, CONFIG, &pairs, &headers)) {
         // An attempt whose response was lost may have succeeded.
         Err(Error::Conflict(_)) => match read(session, key)? {
-            Some(now) if now.content == content && now.metadata == *metadata => Ok(()),
+            Some(config) if config.content == content && config.metadata == *metadata => Ok(()),
             _ => Err(changed_concurrently(key)),
         },
-        result => written(result, "publish", key),
+        result => check_write(result, "publish", key),
     }?;
     if let Some(comment) = comment {
         verify_comment(session, key, comment);
@@ -209,14 +208,14 @@ fn verify_comment(session: &Session, key: &Key, comment: &str) {
 
 pub fn delete(session: &Session, key: &Key) -> Result<(), Error> {
     let pairs = key.pairs(session);
-    written(
+    check_write(
         session.client.call(|http| http.json(Method::Delete, CONFIG, &pairs, &[])),
         "delete",
         key,
     )
 }
 
-fn written(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<(), Error> {
+fn check_write(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<(), Error> {
     match result {
         Ok(Value::Bool(true)) => Ok(()),
         Ok(other) => Err(Error::Request(format!("failed to {verb} {key}: response {other}"))),

@@ -113,57 +113,60 @@ fn addresses(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, E
 
 /// The nodes and listeners that are not known to have the version.
 fn outdated(report: &Report, md5: &str) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut lagging = Vec::new();
     for node in &report.silent {
-        found.push(format!("node {node} did not respond, so its listeners are unknown"));
+        lagging.push(format!("node {node} did not respond, so its listeners are unknown"));
     }
     if report.versions.is_none() {
-        found.push("the server is too old to report its version".to_owned());
+        lagging.push("the server is too old to report its version".to_owned());
     }
-    for NodeVersion { node, md5: own } in report.versions.iter().flatten() {
+    for NodeVersion { node, md5: node_md5 } in report.versions.iter().flatten() {
         let node = if node.is_empty() { "the server".to_owned() } else { format!("node {node}") };
-        match own {
-            None => found.push(format!("{node} is too old to report its version")),
-            Some(own) if own != md5 => found.push(format!("{node} has another version")),
+        match node_md5 {
+            None => lagging.push(format!("{node} is too old to report its version")),
+            Some(node_md5) if node_md5 != md5 => {
+                lagging.push(format!("{node} has another version"))
+            }
             Some(_) => {}
         }
     }
     let listeners: Vec<_> = report.rows.iter().filter(|row| !row.has_newest).collect();
     for Listener { client_id, ip, app_name, .. } in &listeners {
         let app = if app_name.is_empty() { "unknown" } else { app_name };
-        found.push(format!("listener {ip} (application {app}, connection {client_id})"));
+        lagging.push(format!("listener {ip} (application {app}, connection {client_id})"));
     }
     let unnamed = report.clients.saturating_sub(report.have_newest + listeners.len());
     if unnamed > 0 {
-        found.push(crate::output::count(unnamed, "more listener"));
+        lagging.push(crate::output::count(unnamed, "more listener"));
     }
     if let Some(OutdatedPolls { count, addresses, .. }) = &report.outdated_polls {
-        found.extend(addresses.iter().map(|address| format!("listener {address} (long polling)")));
+        lagging
+            .extend(addresses.iter().map(|address| format!("listener {address} (long polling)")));
         let unnamed = count.saturating_sub(addresses.len());
         if unnamed > 0 {
-            found.push(crate::output::count(unnamed, "more long-polling listener"));
+            lagging.push(crate::output::count(unnamed, "more long-polling listener"));
         }
     }
-    found
+    lagging
 }
 
 /// What does not have the version yet, and the number of visible listeners.
 fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64), Error> {
     let Expected { key, md5, pollers } = expected;
     let report = report(session, key)?;
-    let mut found = outdated(&report, md5);
+    let mut lagging = outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
     if report.outdated_polls.is_none() && !pollers.is_counted_here {
-        found.push("a node did not report its long-polling clients".to_owned());
+        lagging.push("a node did not report its long-polling clients".to_owned());
     }
     if pollers.count == 0 || pollers.replaced_md5 == *md5 {
-        return Ok((found, listeners));
+        return Ok((lagging, listeners));
     }
     let current = addresses(session, key)?;
     let missing = pollers.count.saturating_sub(report.long_polls);
     if missing > 0 {
-        found
+        lagging
             .push(format!("{missing} of {} long-polling clients have not returned", pollers.count));
     }
     for address in &pollers.addresses {
@@ -171,10 +174,10 @@ fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64),
         let is_outdated =
             current.get(address).map_or(missing > 0, |it| *it == pollers.replaced_md5);
         if is_outdated && !is_named {
-            found.push(format!("listener {address}"));
+            lagging.push(format!("listener {address}"));
         }
     }
-    Ok((found, listeners))
+    Ok((lagging, listeners))
 }
 
 /// Returns what is still pending after the timeout; nothing if all versions were delivered.
@@ -185,18 +188,18 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
     let (mut interval, confirmed) = (INTERVAL_MIN, AtomicU64::new(0));
     loop {
         waiting = parallel::each(&waiting, JOBS, |(expected, before)| {
-            let (found, listeners) = match now() < deadline {
+            let (lagging, listeners) = match now() < deadline {
                 true => {
                     pending(session, expected).unwrap_or_else(|error| (vec![error.to_string()], 0))
                 }
                 false => (before.clone(), 0),
             };
-            if found.is_empty() {
+            if lagging.is_empty() {
                 confirmed.fetch_add(listeners, Ordering::Relaxed);
             }
-            (*expected, found)
+            (*expected, lagging)
         });
-        waiting.retain(|(_, found)| !found.is_empty());
+        waiting.retain(|(_, lagging)| !lagging.is_empty());
         let left = deadline.saturating_duration_since(now());
         if waiting.is_empty() || left.is_zero() {
             break;
@@ -208,8 +211,8 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
         note(&format!("listeners that are up to date: {}", confirmed.into_inner()));
     }
     let mut lines = Vec::new();
-    for (expected, found) in waiting {
-        lines.extend(found.iter().map(|item| format!("{}: {item}", expected.key)));
+    for (expected, lagging) in waiting {
+        lines.extend(lagging.iter().map(|item| format!("{}: {item}", expected.key)));
     }
     lines
 }

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 const BATCH: &str = "/v3/console/cs/config/batch";
 const BASELINES: &str = "/v3/console/cs/config/baselines";
 
-/// More than the server adds to an item: the namespace, the author and the limits in force.
+/// Upper bound of what the server adds to an item: the namespace, the author and the current
+/// limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
 /// The content that a source last had in common with a config.
@@ -100,7 +101,6 @@ pub fn split(mut items: &[String]) -> Vec<&[String]> {
     batches
 }
 
-/// What a batch is sent for.
 #[derive(Clone, Copy)]
 pub enum Purpose<'a> {
     Check,
@@ -108,7 +108,6 @@ pub enum Purpose<'a> {
     Write(Option<&'a Value>),
 }
 
-/// Sends one batch.
 pub fn send(
     session: &Session,
     source: &str,

@@ -19,7 +19,6 @@ const TOTAL_BYTES_MAX: usize = 1 << 30;
 /// The file that is written and then renamed. Scans ignore it.
 const TEMPORARY: &str = ".nacre-tmp";
 
-/// An open directory.
 pub struct Directory {
     file: File,
     path: PathBuf,
@@ -133,13 +132,13 @@ impl Directory {
     /// Reads the config files of one group or of all.
     pub fn scan(&self, only_group: Option<&str>) -> Result<BTreeMap<Key, String>, Error> {
         let (mut files, mut problems, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
-        let wanted = only_group.map(names::encode);
+        let filter = only_group.map(names::encode);
         for name in self.entries()? {
-            match &wanted {
-                Some(wanted) if !wanted.eq_ignore_ascii_case(&name) => continue,
-                Some(wanted) if *wanted != name => {
+            match &filter {
+                Some(filter) if !filter.eq_ignore_ascii_case(&name) => continue,
+                Some(filter) if *filter != name => {
                     return Err(
-                        self.error(&name, format_args!("differs from {wanted} only in case"))
+                        self.error(&name, format_args!("differs from {filter} only in case"))
                     );
                 }
                 _ => {}

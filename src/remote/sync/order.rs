@@ -19,7 +19,7 @@ pub struct Applied {
 pub enum Outdated {
     OlderCommit,
     OtherBranch,
-    /// No commit tells a revert from a rerun.
+    /// No commit distinguishes a revert from a rerun.
     RepeatedFiles,
 }
 
@@ -44,7 +44,7 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// `log` has the applies that overlap the group, oldest first. `record_query` says whether this
+    /// `log` has the applies that overlap the group, oldest first. `has_seen` returns whether this
     /// working copy had the result of an apply, so that differences from it are deliberate edits.
     pub fn check(&self, log: &[Applied], has_seen: &dyn Fn(&Applied) -> bool) -> Option<Outdated> {
         let mut groups = Vec::new();
@@ -64,15 +64,17 @@ impl Candidate {
     }
 
     fn compare(&self, last: &Applied, earlier: &[Applied]) -> Option<Outdated> {
-        let Checkout { revision: own, ancestors, is_complete } = &self.checkout;
+        let Checkout { revision: current, ancestors, is_complete } = &self.checkout;
         let applied = Revision::parse(&last.revision);
-        if !own.id.is_empty() && own.id != applied.id {
+        if !current.id.is_empty() && current.id != applied.id {
             if ancestors.contains(&applied.id) {
                 return None;
             }
-            let by_time = own.time.zip(applied.time).map(|(own, applied)| own.cmp(&applied));
-            let was_applied = earlier.iter().any(|it| Revision::parse(&it.revision).id == own.id);
-            if was_applied || applied.parent == own.id || by_time == Some(Ordering::Less) {
+            let by_time =
+                current.time.zip(applied.time).map(|(current, applied)| current.cmp(&applied));
+            let was_applied =
+                earlier.iter().any(|it| Revision::parse(&it.revision).id == current.id);
+            if was_applied || applied.parent == current.id || by_time == Some(Ordering::Less) {
                 return Some(Outdated::OlderCommit);
             }
             // Without a time, the ID may be a value of `--revision`, which Git does not know.

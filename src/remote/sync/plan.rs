@@ -6,7 +6,7 @@ use nacre_reconcile::{Baseline, ClusterId, Conflict, Decision, Observation, Vers
 
 /// Why a config that `--prune` would delete is kept.
 pub const NO_FILE: &str = "has no file; --prune deletes the config";
-/// Why a config that has nothing to do with the directory is kept.
+/// Why a config that this directory does not manage is kept.
 pub const UNMANAGED: &str = "not applied or pulled by this source";
 
 /// The MD5s of a config; `None` where it does not exist.

@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Commits that are searched for the one that was applied last.
+/// Maximum number of commits searched for the one that was applied last.
 const ANCESTORS_MAX: usize = 100_000;
 
 /// What the server stores of a commit, as `ID TIME PARENT`. All parts are optional.
@@ -39,7 +39,7 @@ pub struct Checkout {
     pub revision: Revision,
     /// The commits that are known to precede it.
     pub ancestors: HashSet<String>,
-    /// `ancestors` lacks none.
+    /// `ancestors` contains the whole history.
     pub is_complete: bool,
 }
 

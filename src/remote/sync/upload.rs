@@ -13,7 +13,7 @@ use crate::output::{count, note};
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 
 /// Performs the planned writes, or only checks them in a dry run.
-pub fn changes(
+pub fn write_changes(
     session: &Session,
     workspace: &mut Workspace,
     apply: &Apply,
@@ -110,8 +110,8 @@ fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
 
-/// Without a write, nothing has shown that the plan was made from the quorum's state, and not from
-/// that of an isolated node. So the unchanged configs are compared through the log.
+/// Without a write, the plan may be based on an isolated node's state instead of the quorum's, so
+/// the unchanged configs are compared through the log.
 pub fn confirm(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Workspace { items, unsupported, .. } = workspace;
     if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
@@ -155,7 +155,7 @@ pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Err
 ///
 /// Pulled versions are left to a checkout that has received them through the repository. Until
 /// then, the old baseline protects them from checkouts that have the old files.
-pub fn unchanged(session: &Session, workspace: &Workspace, force: bool) {
+pub fn record_unchanged(session: &Session, workspace: &Workspace, force: bool) {
     let unchanged = workspace.items.iter().filter(|item| item.action == Action::Unchanged);
     let (pulled, unchanged): (Vec<_>, Vec<_>) =
         unchanged.partition(|item| item.versions.record.pulled && !force);

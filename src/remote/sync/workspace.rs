@@ -21,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Item {
     pub key: Key,
     pub versions: Versions,
-    /// The content of the file.
     pub content: Option<String>,
     /// The type on the server.
     pub config_type: Option<String>,
@@ -80,7 +79,7 @@ impl Workspace {
             None => Default::default(),
         };
         let target = format!("{}/{}", cluster_id(session)?, session.namespace);
-        let mut sides = sides(session, group, files)?;
+        let mut sides = pair_with_server(session, group, files)?;
         let source = match (&scope.source, &directory) {
             (Some(source), _) => source.clone(),
             (None, Some(_)) => default_source(scope, &state)?,
@@ -183,11 +182,11 @@ impl Workspace {
         if self.state.targets.is_empty() || self.state.targets.contains_key(&self.target) {
             return Ok(());
         }
-        let known: Vec<_> = self.state.targets.keys().map(String::as_str).collect();
+        let targets: Vec<_> = self.state.targets.keys().map(String::as_str).collect();
         Err(Error::Conflict(format!(
             "the directory belongs to cluster/namespace {}, not to {}; check --server and \
              --namespace, or {remedy}",
-            known.join(", "),
+            targets.join(", "),
             self.target
         )))
     }
@@ -213,7 +212,7 @@ fn cluster_id(session: &Session) -> Result<String, Error> {
 }
 
 /// Pairs the files with the server's configs, without those that are not synchronized.
-fn sides(
+fn pair_with_server(
     session: &Session,
     group: Option<&str>,
     files: BTreeMap<Key, String>,
@@ -234,7 +233,7 @@ fn sides(
     }
     let (mut kept, mut ignored_files) = (BTreeMap::new(), 0);
     for (key, item) in sides {
-        match is_users(session, &key)? {
+        match is_user_config(session, &key)? {
             true => _ = kept.insert(key, item),
             false => ignored_files += usize::from(item.content.is_some()),
         }
@@ -245,8 +244,9 @@ fn sides(
     Ok(kept)
 }
 
-/// Whether a config is a user's. Lists have no tags, so it is read if its class depends on them.
-fn is_users(session: &Session, key: &Key) -> Result<bool, Error> {
+/// Whether a config belongs to a user. Lists have no tags, so the config is read if its class
+/// depends on them.
+fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     let is_user = |tags: &str| ConfigClass::new(&key.group, &key.data_id, tags).is_user();
     if is_user("") == is_user(AGENT_TAG) {
         return Ok(is_user(""));

@@ -8,26 +8,26 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub(super) struct SendWindow {
     sent: u32,
     /// The receiver's count when it was last read. Reading it costs a cache miss.
-    taken: u32,
+    received: u32,
 }
 
 impl SendWindow {
-    /// The number of messages that the receiver has not taken yet.
-    pub fn queued(&mut self, taken: &AtomicU32) -> usize {
-        self.taken = taken.load(Ordering::Acquire);
-        self.sent.wrapping_sub(self.taken) as usize
+    /// The number of messages that the receiver has not consumed yet.
+    pub fn queued(&mut self, received: &AtomicU32) -> usize {
+        self.received = received.load(Ordering::Acquire);
+        self.sent.wrapping_sub(self.received) as usize
     }
 
     /// Counts a message, unless `capacity` are queued.
-    pub fn reserve(&mut self, capacity: usize, taken: &AtomicU32) -> bool {
-        let fits = (self.sent.wrapping_sub(self.taken) as usize) < capacity
-            || self.queued(taken) < capacity;
+    pub fn reserve(&mut self, capacity: usize, received: &AtomicU32) -> bool {
+        let fits = (self.sent.wrapping_sub(self.received) as usize) < capacity
+            || self.queued(received) < capacity;
         self.sent = self.sent.wrapping_add(u32::from(fits));
         fits
     }
 }
 
-/// Counts a message that the receiver has taken. Only the receiver writes the count.
-pub(super) fn release(taken: &AtomicU32) {
-    taken.store(taken.load(Ordering::Relaxed).wrapping_add(1), Ordering::Release);
+/// Counts a consumed message. Only the receiver writes the count.
+pub(super) fn release(received: &AtomicU32) {
+    received.store(received.load(Ordering::Relaxed).wrapping_add(1), Ordering::Release);
 }

@@ -28,11 +28,11 @@ struct Inbox<A, T> {
     /// The messages of all senders. Bounded by their channels, and allocated as they arrive.
     queue: SegQueue<(Core, MeshMessage<A, T>)>,
     /// By sender.
-    taken: Box<[ReceivedCounts]>,
+    received: Box<[ReceivedCounts]>,
     core_waker: Arc<CoreWaker>,
 }
 
-/// How many messages of one sender were taken from an inbox.
+/// How many messages of one sender were consumed from an inbox.
 #[derive(Default)]
 struct ReceivedCounts {
     requests: AtomicU32,
@@ -44,9 +44,9 @@ struct ReceivedCounts {
 struct Peer {
     requests: SendWindow,
     replies: SendWindow,
-    /// It is in [`Port::written`].
+    /// Whether the peer is in [`Port::written`].
     is_written: bool,
-    /// It is in [`Port::unsettled`].
+    /// Whether the peer is in [`Port::unsettled`].
     is_unsettled: bool,
 }
 
@@ -70,7 +70,7 @@ pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -> Vec<P
     assert!(cores > 0 && cores <= usize::from(u16::MAX));
     let inbox = |core_waker: &Arc<CoreWaker>| Inbox {
         queue: SegQueue::new(),
-        taken: (0..cores).map(|_| ReceivedCounts::default()).collect(),
+        received: (0..cores).map(|_| ReceivedCounts::default()).collect(),
         core_waker: core_waker.clone(),
     };
     let inboxes: Arc<[_]> = core_wakers.iter().map(inbox).collect();
@@ -87,17 +87,14 @@ pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -> Vec<P
 }
 
 impl<A, T> Port<A, T> {
-    /// The core of this port.
     pub fn core(&self) -> Core {
         self.core
     }
 
-    /// The number of cores.
     pub fn cores(&self) -> usize {
         self.peers.len()
     }
 
-    /// Wakes this core.
     pub fn core_waker(&self) -> &Arc<CoreWaker> {
         &self.inbox().core_waker
     }
@@ -108,8 +105,8 @@ impl<A, T> Port<A, T> {
     /// [`Self::wake_written`] wakes the other core, once for all messages sent before it.
     pub fn send_request(&mut self, to: Core, core_request: A) -> Result<(), A> {
         let capacity = self.sizes.requests_max;
-        let (peer, taken) = self.peer(to);
-        if !peer.requests.reserve(capacity, &taken.requests) {
+        let (peer, received) = self.peer(to);
+        if !peer.requests.reserve(capacity, &received.requests) {
             return Err(core_request);
         }
         self.enqueue(to, MeshMessage::CoreRequest(core_request));
@@ -119,8 +116,8 @@ impl<A, T> Port<A, T> {
     /// Sends a reply, like [`Self::send_request`].
     pub fn send_reply(&mut self, to: Core, core_reply: T) -> Result<(), T> {
         let capacity = self.sizes.replies_max;
-        let (peer, taken) = self.peer(to);
-        if !peer.replies.reserve(capacity, &taken.replies) {
+        let (peer, received) = self.peer(to);
+        if !peer.replies.reserve(capacity, &received.replies) {
             return Err(core_reply);
         }
         if !std::mem::replace(&mut peer.is_unsettled, true) {
@@ -143,8 +140,8 @@ impl<A, T> Port<A, T> {
         let Self { core, sizes, inboxes, peers, unsettled, .. } = self;
         unsettled.retain(|to| {
             let peer = &mut peers[usize::from(to.0)];
-            let taken = &inboxes[usize::from(to.0)].taken[usize::from(core.0)];
-            let queued = peer.replies.queued(&taken.replies);
+            let received = &inboxes[usize::from(to.0)].received[usize::from(core.0)];
+            let queued = peer.replies.queued(&received.replies);
             report(*to, sizes.replies_max - queued);
             peer.is_unsettled = queued > 0;
             peer.is_unsettled
@@ -152,19 +149,23 @@ impl<A, T> Port<A, T> {
     }
 
     /// Takes up to `budget` messages, in the order of their arrival. Returns the number taken.
-    pub fn drain(&mut self, budget: usize, mut take: impl FnMut(Core, MeshMessage<A, T>)) -> usize {
+    pub fn drain(
+        &mut self,
+        budget: usize,
+        mut handle: impl FnMut(Core, MeshMessage<A, T>),
+    ) -> usize {
         let inbox = self.inbox();
         let mut count = 0;
         while count < budget
             && let Some((from, message)) = inbox.queue.pop()
         {
             // Before the message is handled, because its effects may make the sender send another.
-            let taken = &inbox.taken[usize::from(from.0)];
+            let received = &inbox.received[usize::from(from.0)];
             capacity::release(match message {
-                MeshMessage::CoreRequest(_) => &taken.requests,
-                MeshMessage::CoreReply(_) => &taken.replies,
+                MeshMessage::CoreRequest(_) => &received.requests,
+                MeshMessage::CoreReply(_) => &received.replies,
             });
-            take(from, message);
+            handle(from, message);
             count += 1;
         }
         count
@@ -192,7 +193,7 @@ impl<A, T> Port<A, T> {
     fn peer(&mut self, to: Core) -> (&mut Peer, &ReceivedCounts) {
         assert_ne!(to, self.core, "a core does not write to itself");
         let to = usize::from(to.0);
-        (&mut self.peers[to], &self.inboxes[to].taken[usize::from(self.core.0)])
+        (&mut self.peers[to], &self.inboxes[to].received[usize::from(self.core.0)])
     }
 }
 

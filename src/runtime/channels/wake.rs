@@ -71,9 +71,7 @@ impl CoreWaker {
         let _ = (&self.fd).write(&1_u64.to_ne_bytes());
     }
 
-    /// A copy of the eventfd, to wait for.
-    ///
-    /// Errors: the file limit.
+    /// A duplicate of the eventfd, for polling. Fails at the open-files limit.
     pub fn descriptor(&self) -> io::Result<OwnedFd> {
         self.fd.as_fd().try_clone_to_owned()
     }

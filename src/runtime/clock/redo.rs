@@ -16,12 +16,12 @@ pub struct RedoWindow {
     started_us: Arc<AtomicU64>,
 }
 
-const NOT_YET: u64 = u64::MAX;
+const NOT_STARTED: u64 = u64::MAX;
 
 impl RedoWindow {
     /// A period that has not started yet.
     pub fn new(epoch: Epoch, duration: Duration) -> Self {
-        Self { epoch, duration, started_us: Arc::new(AtomicU64::new(NOT_YET)) }
+        Self { epoch, duration, started_us: Arc::new(AtomicU64::new(NOT_STARTED)) }
     }
 
     /// Starts the period, when the node begins to accept clients.
@@ -31,10 +31,10 @@ impl RedoWindow {
 
     pub fn remaining(&self) -> Duration {
         match self.started_us.load(Ordering::Relaxed) {
-            NOT_YET => self.duration,
-            began_us => {
-                let passed_us = self.epoch.elapsed_us().saturating_sub(began_us);
-                self.duration.saturating_sub(Duration::from_micros(passed_us))
+            NOT_STARTED => self.duration,
+            started_us => {
+                let elapsed_us = self.epoch.elapsed_us().saturating_sub(started_us);
+                self.duration.saturating_sub(Duration::from_micros(elapsed_us))
             }
         }
     }

@@ -10,8 +10,8 @@ pub const CLOCK_JUMP_MS: u64 = 86_400_000;
 /// How long a large forward step stays unconfirmed, and a backward step is reported.
 pub const CLOCK_JUMP_CONFIRM_MS: u64 = 3_600_000;
 
-/// Smaller backward steps are ignored. Must exceed the time between reading the clocks and showing
-/// the result.
+/// Smaller backward steps are ignored. Must exceed the time between reading the clocks and
+/// publishing the result.
 const SLACK_MS: u64 = 50;
 
 /// The current Unix time: read by all cores, written by one [`ClockFollower`].
@@ -28,11 +28,11 @@ impl UnixTime {
     /// `wall_ms`: the system clock at the start. `earlier_ms`: the latest time of the previous run,
     /// 0 if unknown.
     pub fn new(wall_ms: u64, earlier_ms: u64) -> Self {
-        let leaps = earlier_ms > 0 && wall_ms.saturating_sub(earlier_ms) > CLOCK_JUMP_MS;
+        let has_jumped = earlier_ms > 0 && wall_ms.saturating_sub(earlier_ms) > CLOCK_JUMP_MS;
         Self {
             start_ms: wall_ms.into(),
             behind_ms: earlier_ms.saturating_sub(wall_ms).into(),
-            unconfirmed_until_ms: if leaps { CLOCK_JUMP_CONFIRM_MS } else { 0 }.into(),
+            unconfirmed_until_ms: if has_jumped { CLOCK_JUMP_CONFIRM_MS } else { 0 }.into(),
         }
     }
 
@@ -57,11 +57,10 @@ impl UnixTime {
 /// How the system clock has changed since the last check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockStep {
-    /// No change to report.
     None,
-    /// It was set forwards by this many ms.
+    /// Set forwards by this many ms.
     Forwards(u64),
-    /// It was set back by this many ms.
+    /// Set back by this many ms.
     Back(u64),
 }
 
@@ -76,7 +75,6 @@ pub struct ClockFollower {
 }
 
 impl ClockFollower {
-    /// Creates the only follower of this time.
     pub fn new(unix_time: &'static UnixTime) -> Self {
         Self { unix_time, latest_ms: unix_time.at(unix_time.behind_ms()), stepped_ms: None }
     }
@@ -84,28 +82,28 @@ impl ClockFollower {
     /// Adopts `wall_ms`, what the system clock shows `elapsed_ms` after the start.
     pub fn follow(&mut self, elapsed_ms: u64, wall_ms: u64) -> ClockStep {
         let unix_time = self.unix_time;
-        let (mut given_ms, start_ms) =
+        let (mut expected_ms, start_ms) =
             (unix_time.at(elapsed_ms), wall_ms.saturating_sub(elapsed_ms));
         if self.stepped_ms.is_none() {
-            given_ms = given_ms.max(self.latest_ms);
+            expected_ms = expected_ms.max(self.latest_ms);
         }
-        let moved = if wall_ms + SLACK_MS < given_ms {
+        let step = if wall_ms + SLACK_MS < expected_ms {
             unix_time.start_ms.store(start_ms, Ordering::Relaxed);
-            (self.latest_ms, self.stepped_ms) = (given_ms, Some(elapsed_ms));
-            ClockStep::Back(given_ms - wall_ms)
+            (self.latest_ms, self.stepped_ms) = (expected_ms, Some(elapsed_ms));
+            ClockStep::Back(expected_ms - wall_ms)
         } else {
             unix_time.start_ms.fetch_max(start_ms, Ordering::Relaxed);
-            let leap_ms = wall_ms.saturating_sub(given_ms);
-            if leap_ms > CLOCK_JUMP_MS {
+            let jump_ms = wall_ms.saturating_sub(expected_ms);
+            if jump_ms > CLOCK_JUMP_MS {
                 let until_ms = elapsed_ms + CLOCK_JUMP_CONFIRM_MS;
                 unix_time.unconfirmed_until_ms.store(until_ms, Ordering::Relaxed);
             }
-            if leap_ms > SLACK_MS { ClockStep::Forwards(leap_ms) } else { ClockStep::None }
+            if jump_ms > SLACK_MS { ClockStep::Forwards(jump_ms) } else { ClockStep::None }
         };
         let is_recent = self.stepped_ms.is_some_and(|at| elapsed_ms - at < CLOCK_JUMP_CONFIRM_MS);
         let behind_ms = if is_recent { self.latest_ms.saturating_sub(wall_ms) } else { 0 };
         unix_time.behind_ms.store(behind_ms, Ordering::Relaxed);
-        moved
+        step
     }
 }
 
@@ -122,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_right_after_the_start_is_followed() {
+    fn clock_correction_after_startup_is_followed() {
         let (unix_time, mut follower) = unix_time(1_000, 0);
         assert_eq!(unix_time.at(500), 1_500);
         assert_eq!(follower.follow(2_000, 3_000), ClockStep::None);

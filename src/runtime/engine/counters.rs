@@ -1,6 +1,5 @@
 //! Counters of one engine. Plain numbers, written and read by the same core.
 
-/// What one engine has counted since it started.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Counters {
     /// Connections passed to the handler.
@@ -11,9 +10,9 @@ pub struct Counters {
     pub accept_errors: u64,
     /// Connections ended, each once; the sum over [`CloseCause`](crate::engine::CloseCause).
     pub closed: u64,
-    /// Of these, closed because too many bytes waited for the client.
+    /// Of `closed`, those whose send backlog exceeded the limit.
     pub closed_backlog_full: u64,
-    /// Of these, with a reset by the peer.
+    /// Of `closed`, those reset by the peer.
     pub closed_reset: u64,
     /// Graceful closes that timed out.
     pub linger_timeouts: u64,
@@ -21,16 +20,16 @@ pub struct Counters {
     pub receives: u64,
     pub received_bytes: u64,
     /// Receives that found no free buffer and were started again.
-    pub receive_buffers_short: u64,
+    pub receive_buffer_misses: u64,
     /// Sends finished, and their bytes.
     pub sends: u64,
     pub sent_bytes: u64,
-    /// Immediate acknowledgements requested, and those the kernel refused.
+    /// Quick ACKs requested, and those that failed.
     pub quick_acks: u64,
-    pub quick_acks_refused: u64,
-    /// System calls made, and completions they brought.
+    pub quick_acks_failed: u64,
+    /// System calls made, and the completions they returned.
     pub enters: u64,
     pub completions: u64,
     /// Rings that could not be created when the others were full.
-    pub rings_refused: u64,
+    pub rings_failed: u64,
 }

@@ -32,7 +32,7 @@ const RECEIVE_BYTES: usize = 64 * 1_024;
 const SOCKET_EVENTS: EventFlags =
     EventFlags::IN.union(EventFlags::OUT).union(EventFlags::RDHUP).union(EventFlags::ET);
 
-const NOW: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
+const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
 /// Identifies the source of an event. Sockets have a generation, which is never 0; for other
 /// sources those bits are 0.
@@ -43,7 +43,7 @@ mod source {
     pub const LISTENER: u64 = 2;
 }
 
-/// The sockets of one core. Made and used on that core's thread only.
+/// The sockets of one core. Created and used on that core's thread only.
 pub(super) struct Engine {
     epoll: OwnedFd,
     pub sends: Sends,
@@ -67,7 +67,7 @@ pub(super) struct Engine {
     accept_retry_ms: u64,
     /// A reserve descriptor, closed to accept and reject a connection when no other descriptor is
     /// left.
-    spare: Option<OwnedFd>,
+    reserve_fd: Option<OwnedFd>,
     received: Box<[u8]>,
 }
 
@@ -93,7 +93,7 @@ impl Engine {
             sent: Vec::new(),
             is_sent_awaited: false,
             accept_retry_ms: 0,
-            spare: accept::spare(),
+            reserve_fd: accept::open_reserve_fd(),
             received: vec![0; RECEIVE_BYTES].into(),
         })
     }
@@ -137,7 +137,7 @@ impl Engine {
             progress.events += 1;
         }
         loop {
-            if self.events.is_empty() && !self.fetch_events(Some(NOW)) {
+            if self.events.is_empty() && !self.fetch_events(Some(NO_WAIT)) {
                 break;
             }
             while let Some(event) = self.events.pop_front() {
@@ -202,11 +202,11 @@ impl Engine {
     }
 
     fn on_socket(&mut self, socket: Socket, flags: EventFlags, handler: &mut impl Handler) {
-        let over = flags.intersects(EventFlags::HUP | EventFlags::ERR);
-        if over || flags.contains(EventFlags::OUT) {
+        let is_closed = flags.intersects(EventFlags::HUP | EventFlags::ERR);
+        if is_closed || flags.contains(EventFlags::OUT) {
             self.on_writable(socket);
         }
-        if over || flags.intersects(EventFlags::IN | EventFlags::RDHUP) {
+        if is_closed || flags.intersects(EventFlags::IN | EventFlags::RDHUP) {
             self.receive(socket, handler);
         }
     }

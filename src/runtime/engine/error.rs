@@ -1,27 +1,41 @@
-//! Why an engine could not start, and what to do about it.
+//! Startup errors of the engine.
 
 use rustix::process::Resource;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
-/// Why an engine could not start. Each text names what is missing and the remedy.
+/// Each message names what is missing and the remedy.
 #[derive(Debug)]
 pub enum EngineError {
     /// `io_uring_setup` is forbidden: by a seccomp profile or by `kernel.io_uring_disabled`.
-    Forbidden { sysctl: Option<u8> },
+    Forbidden {
+        sysctl: Option<u8>,
+    },
     /// The kernel has no io_uring.
     Absent,
     /// The kernel has io_uring, but lacks features that the engine needs.
-    TooOld { what: &'static str },
-    /// The locked-memory limit does not leave room for a ring.
-    LockedMemory { limit_bytes: u64 },
-    /// The file limit does not leave room for a table of sockets.
-    Files { limit: u64 },
-    /// Listening on an address failed.
-    Listen { address: SocketAddr, what: &'static str, source: io::Error },
+    TooOld {
+        what: &'static str,
+    },
+    /// The locked-memory limit is too low for a ring.
+    LockedMemory {
+        limit_bytes: u64,
+    },
+    /// The open-files limit is too low for a table of sockets.
+    Files {
+        limit: u64,
+    },
+    Listen {
+        address: SocketAddr,
+        what: &'static str,
+        source: io::Error,
+    },
     /// Any other error of the kernel.
-    Kernel { what: &'static str, source: io::Error },
+    Kernel {
+        what: &'static str,
+        source: io::Error,
+    },
 }
 
 impl EngineError {
@@ -32,10 +46,10 @@ impl EngineError {
             Some(libc::ENOSYS) => Self::Absent,
             Some(libc::EINVAL) => Self::TooOld { what: "DEFER_TASKRUN rings (Linux 6.1)" },
             Some(libc::ENOMEM) => {
-                Self::LockedMemory { limit_bytes: super::sys::limit_of(Resource::Memlock) }
+                Self::LockedMemory { limit_bytes: super::sys::soft_limit(Resource::Memlock) }
             }
             Some(libc::EMFILE | libc::ENFILE) => {
-                Self::Files { limit: super::sys::limit_of(Resource::Nofile) }
+                Self::Files { limit: super::sys::soft_limit(Resource::Nofile) }
             }
             _ => Self::Kernel { what: "set up an io_uring", source },
         }
@@ -119,12 +133,13 @@ mod tests {
     /// A failed start must name the remedy, not only the errno.
     #[test]
     fn each_error_names_its_remedy() {
-        let seen = |errno| EngineError::from_setup(io::Error::from_raw_os_error(errno)).to_string();
-        assert!(seen(libc::EPERM).contains("seccomp"), "{}", seen(libc::EPERM));
-        assert!(seen(libc::ENOSYS).contains("6.1"));
-        assert!(seen(libc::EINVAL).contains("too old"));
-        assert!(seen(libc::ENOMEM).contains("LimitMEMLOCK"));
-        assert!(seen(libc::EMFILE).contains("LimitNOFILE"));
+        let message =
+            |errno| EngineError::from_setup(io::Error::from_raw_os_error(errno)).to_string();
+        assert!(message(libc::EPERM).contains("seccomp"), "{}", message(libc::EPERM));
+        assert!(message(libc::ENOSYS).contains("6.1"));
+        assert!(message(libc::EINVAL).contains("too old"));
+        assert!(message(libc::ENOMEM).contains("LimitMEMLOCK"));
+        assert!(message(libc::EMFILE).contains("LimitNOFILE"));
         let off = EngineError::Forbidden { sysctl: Some(2) }.to_string();
         assert!(off.contains("kernel.io_uring_disabled=0"), "{off}");
     }

@@ -4,17 +4,17 @@
 /// address; 64 of them took 100,000 connections in 3.8 s, as fast as multishot.
 pub const ACCEPTS_IN_FLIGHT: usize = 64;
 
-/// Slots of each ring that are reserved for refusing connections: if all others are taken, a
-/// connection is accepted into one of these and closed at once, so that no client hangs in the
+/// Slots of each ring that are reserved for rejecting connections: if all others are in use, a
+/// connection is accepted into one of these and closed immediately, so that no client hangs in the
 /// listen backlog.
 pub const REJECT_SLOTS: u32 = 64;
 
-/// Most slots of one ring. The kernel's table of cancellable requests has one bucket for each 32
+/// Maximum slots of one ring. The kernel's table of cancellable requests has one bucket for each 32
 /// completion entries, 64 here: a cancel among 65,536 pending receives walks 1,024 entries; with a
 /// million it would walk 16,384.
 pub const RING_SLOTS_MAX: u32 = 65_536;
 
-/// Most rings of one engine: 64 rings of the smallest usual `nofile` (20,000) exceed a million.
+/// Maximum rings of one engine: 64 rings of the smallest usual `nofile` (20,000) exceed a million.
 pub const RINGS_MAX: usize = 64;
 
 /// Free slots tolerated below the highest one in use before the kernel's search restarts at the
@@ -39,7 +39,7 @@ pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 /// comes.
 pub const RECEIVE_BUFFERS: u16 = 256;
 
-/// Sockets without a buffer for which a ring keeps room after a burst (8 bytes each).
+/// Capacity that a ring's queue of sockets without a buffer keeps after a burst (8 bytes each).
 pub const SPARE_UNBUFFERED: usize = 512;
 
 /// Bytes of one receive buffer. Small requests touch only the first lines of it; a 16 KiB HTTP/2

@@ -8,7 +8,6 @@ use std::mem::size_of;
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
-/// A listening socket of this core.
 #[derive(Debug)]
 pub(super) struct Listener {
     pub fd: OwnedFd,
@@ -17,20 +16,19 @@ pub(super) struct Listener {
 
 /// Binds a listener that shares its port with those of other cores. Clients are refused until
 /// [`Listener::open`]. Options for accepted sockets are set here, because they are inherited.
-pub(super) fn bound(address: SocketAddr) -> Result<Listener, EngineError> {
+pub(super) fn bind_listener(address: SocketAddr) -> Result<Listener, EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
     let fd = socket(address).map_err(failed("open a socket"))?;
-    set(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1).map_err(failed("share the port"))?;
-    set(&fd, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1).map_err(failed("set TCP_NODELAY"))?;
+    set_option(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1).map_err(failed("share the port"))?;
+    set_option(&fd, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1).map_err(failed("set TCP_NODELAY"))?;
     // Sandboxes with their own network stack may lack this option; it only saves kernel memory.
-    let _ = set(&fd, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, KERNEL_UNSENT_BYTES_MAX);
+    let _ = set_option(&fd, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, KERNEL_UNSENT_BYTES_MAX);
     bind(&fd, address).map_err(failed("bind"))?;
     let address = bound_address(&fd).map_err(failed("read the bound address"))?;
     Ok(Listener { fd, address })
 }
 
 impl Listener {
-    /// Starts to accept connections.
     pub fn open(&self) -> Result<(), EngineError> {
         // SAFETY: `fd` is an open socket; no pointer is passed.
         match unsafe { libc::listen(self.fd.as_raw_fd(), LISTEN_BACKLOG) } {
@@ -45,9 +43,7 @@ impl Listener {
 
 /// Fails if another process listens on the address already. The listeners of all cores share their
 /// port (SO_REUSEPORT), so without this check a second process of the same user would silently take
-/// half of the connections. Call once per process, before the first `bound`.
-///
-/// Errors: [`EngineError::Listen`].
+/// half of the connections. Call once per process, before the first `bind_listener`.
 pub fn check_free(address: SocketAddr) -> Result<(), EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
     let fd = socket(address).map_err(failed("open a socket"))?;
@@ -60,15 +56,14 @@ pub fn socket(address: SocketAddr) -> io::Result<OwnedFd> {
     let kind = libc::SOCK_STREAM | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
     // SAFETY: no pointer is passed; the result is checked by `own`.
     let fd = sys::own(unsafe { libc::socket(family, kind, 0) })?;
-    set(&fd, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
+    set_option(&fd, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
     if address.is_ipv6() {
-        set(&fd, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, 1)?;
+        set_option(&fd, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, 1)?;
     }
     Ok(fd)
 }
 
-/// Sets an option whose value is an int.
-pub fn set(fd: &OwnedFd, level: i32, option: i32, value: i32) -> io::Result<()> {
+pub fn set_option(fd: &OwnedFd, level: i32, option: i32, value: i32) -> io::Result<()> {
     let length = size_of::<i32>() as libc::socklen_t;
     // SAFETY: the option's value is an i32 that lives through the call, its length is given.
     let result = unsafe {
@@ -77,7 +72,6 @@ pub fn set(fd: &OwnedFd, level: i32, option: i32, value: i32) -> io::Result<()> 
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Binds a socket to an address.
 pub fn bind(fd: &OwnedFd, address: SocketAddr) -> io::Result<()> {
     let fd: RawFd = fd.as_raw_fd();
     let result = match address {

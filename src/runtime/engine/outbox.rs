@@ -36,7 +36,7 @@ pub(super) struct Outboxes {
 }
 
 /// Up to this many entries the pool's own table is kept when all are free.
-const BOXES_KEPT: usize = 1_024;
+const IDLE_OUTBOXES_MAX: usize = 1_024;
 
 impl Outboxes {
     pub fn new() -> Self {
@@ -55,7 +55,7 @@ impl Outboxes {
     }
 
     /// Assigns buffers to a connection that has none. Returns their index.
-    pub fn take(&mut self) -> u32 {
+    pub fn acquire(&mut self) -> u32 {
         if let Some(index) = self.free.pop() {
             return index;
         }
@@ -114,14 +114,14 @@ impl Outboxes {
         self.recycle(waiting);
     }
 
-    /// Takes the buffers back. No send may be pending.
+    /// Returns the buffers to the pool. No send may be pending.
     pub fn release(&mut self, index: u32) {
         let outbox = std::mem::take(&mut self.boxes[index as usize]);
         self.outstanding -= outbox.backlog();
         self.recycle(outbox.in_flight);
         self.recycle(outbox.waiting);
         self.free.push(index);
-        if self.free.len() == self.boxes.len() && self.boxes.len() > BOXES_KEPT {
+        if self.free.len() == self.boxes.len() && self.boxes.len() > IDLE_OUTBOXES_MAX {
             self.boxes = Vec::new();
             self.free = Vec::new();
         }
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn writes_during_a_send_go_into_the_next_send() {
         let mut pool = Outboxes::new();
-        let index = pool.take();
+        let index = pool.acquire();
         assert_eq!(pool.write(index, |b| b.extend_from_slice(b"one")), 3);
         let first = pool.next_chunk(index).unwrap();
         let (first, length) = (first.as_ptr(), first.len());
@@ -176,9 +176,9 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_given_back_after_a_burst() {
+    fn memory_is_released_after_a_burst() {
         let mut pool = Outboxes::new();
-        let taken: Vec<u32> = (0..20_000).map(|_| pool.take()).collect();
+        let taken: Vec<u32> = (0..20_000).map(|_| pool.acquire()).collect();
         for &index in &taken {
             pool.write(index, |b| b.extend_from_slice(&[7; 1_000]));
         }

@@ -10,13 +10,12 @@ use crate::heap;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How to close.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Closing {
     /// Sends what is queued, then FIN, then awaits the peer's FIN, so that a reset does not destroy
     /// the last response. All within [`LINGER_MS`].
     AfterQueued,
-    /// At once. Queued bytes are dropped. Sends a reset if the peer was not reading.
+    /// Closes immediately and drops queued bytes. Sends a reset if the peer was not reading.
     Immediately,
 }
 
@@ -32,7 +31,7 @@ pub struct Sends {
     pub(super) quick_acks: Vec<Socket>,
     /// Ended connections to report to the handler.
     pub(super) ended: Vec<(Socket, CloseCause)>,
-    /// Closing sockets with their time limit, in order of time.
+    /// Closing sockets with their deadlines, earliest first.
     pub(super) lingering: VecDeque<(u64, Socket)>,
     pub(super) now_ms: u64,
     pub(super) counters: Counters,
@@ -69,7 +68,7 @@ impl Sends {
     pub fn send_with(&mut self, socket: Socket, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
         let entry = self.table.open_entry(socket).filter(|entry| !entry.write_failed)?;
         if entry.outbox == NO_OUTBOX {
-            entry.outbox = self.outboxes.take();
+            entry.outbox = self.outboxes.acquire();
         }
         let backlog = self.outboxes.write(entry.outbox, write);
         if backlog == 0 {
@@ -122,7 +121,6 @@ impl Sends {
         self.outboxes.outstanding()
     }
 
-    /// Counters since the start.
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
@@ -159,7 +157,7 @@ impl Sends {
         }
     }
 
-    /// Resets closing connections whose time limit has passed.
+    /// Resets closing connections whose deadline has passed.
     pub(super) fn expire_lingering(&mut self) {
         while let Some(&(at, socket)) = self.lingering.front() {
             if at > self.now_ms {
@@ -189,7 +187,7 @@ impl Sends {
         }
     }
 
-    /// Time until the next closing connection reaches its limit.
+    /// Time until the next linger deadline.
     pub(super) fn next_timeout(&self) -> Option<Duration> {
         let &(at, _) = self.lingering.front()?;
         Some(Duration::from_millis(at.saturating_sub(self.now_ms)))
@@ -213,7 +211,6 @@ pub(super) enum CloseMode {
     WhenDrained,
     /// FIN, or a reset if the peer was not reading.
     Now,
-    /// A reset.
     Reset,
 }
 

@@ -4,14 +4,14 @@ use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 
-/// The soft limit of a resource; `u64::MAX` when unlimited.
-pub(super) fn limit_of(resource: Resource) -> u64 {
+/// `u64::MAX` when unlimited.
+pub(super) fn soft_limit(resource: Resource) -> u64 {
     getrlimit(resource).current.unwrap_or(u64::MAX)
 }
 
 /// A non-blocking eventfd, which other cores write to wake this one.
 ///
-/// Errors: as `eventfd(2)`, in practice only the file limit.
+/// Fails like `eventfd(2)`, in practice only at the open-files limit.
 pub fn event_fd() -> io::Result<OwnedFd> {
     // SAFETY: no pointer is passed; the result is checked before it is used.
     let fd = unsafe { libc::eventfd(0, libc::EFD_NONBLOCK | libc::EFD_CLOEXEC) };
@@ -47,8 +47,8 @@ pub(super) fn search_from_lowest(ring: RawFd, slots: u32) {
     }
     const REGISTER_FILE_ALLOC_RANGE: libc::c_uint = 25;
     let range = FileIndexRange { offset: 0, length: slots, reserved: 0 };
-    // SAFETY: the kernel copies the range during the call. A failure leaves things as they are:
-    // slots are given out all the same, only higher ones.
+    // SAFETY: the kernel copies the range during the call. A failure is harmless: slots are still
+    // allocated, only higher ones.
     unsafe {
         libc::syscall(
             libc::SYS_io_uring_register,

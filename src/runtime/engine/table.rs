@@ -19,7 +19,6 @@ pub struct Socket {
 pub enum CloseCause {
     /// The peer finished sending; everything it sent before was delivered.
     PeerClosed,
-    /// The peer reset the connection.
     Reset,
     /// The kernel timed out the connection, or the peer was unreachable.
     TimedOut,
@@ -27,9 +26,9 @@ pub enum CloseCause {
     Requested,
     /// More than `backlog_bytes_max` waited for the peer to read.
     BacklogFull,
-    /// The kernel refused to receive, with this errno.
+    /// Receiving failed with this errno.
     ReceiveFailed(u16),
-    /// The kernel refused to send, with this errno.
+    /// Sending failed with this errno.
     SendFailed(u16),
 }
 
@@ -59,7 +58,7 @@ pub(super) enum State {
 /// No send buffer is attached.
 pub(super) const NO_OUTBOX: u32 = u32::MAX;
 
-/// What the engine keeps per connection.
+/// The state of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Entry {
     pub generation: u32,
@@ -140,7 +139,6 @@ impl Table {
         self.get(socket).filter(|entry| entry.state == State::Open)
     }
 
-    /// Frees the slot.
     pub fn free(&mut self, socket: Socket) {
         if let Some(entry) = self.get(socket) {
             debug_assert!(!entry.receiving && !entry.sending && entry.outbox == NO_OUTBOX);

@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the handler has seen of one connection.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct ConnectionLog {
     pub peer: Option<SocketAddr>,
     pub bytes: Vec<u8>,
     pub chunks: usize,
@@ -46,18 +46,18 @@ type Responder = Box<dyn FnMut(&mut Sends, Socket, &[u8])>;
 
 /// Records all events, and replies with `responder`.
 #[derive(Default)]
-pub(super) struct Record {
-    pub seen: HashMap<Socket, Seen>,
+pub(super) struct Recorder {
+    pub seen: HashMap<Socket, ConnectionLog>,
     pub order: Vec<Socket>,
     pub live: HashMap<u32, Socket>,
     pub responder: Option<Responder>,
 }
 
-impl Handler for Record {
+impl Handler for Recorder {
     fn accepted(&mut self, _: &mut Sends, socket: Socket, peer: SocketAddr) {
         let former = self.live.insert(socket.slot, socket);
         assert!(former.is_none(), "slot {} given out while {former:?} has it", socket.slot);
-        let seen = Seen { peer: Some(peer), ..Seen::default() };
+        let seen = ConnectionLog { peer: Some(peer), ..ConnectionLog::default() };
         assert!(self.seen.insert(socket, seen).is_none(), "accepted twice");
         self.order.push(socket);
     }
@@ -67,8 +67,8 @@ impl Handler for Record {
         assert!(seen.closed.is_none(), "bytes after the end");
         seen.bytes.extend_from_slice(bytes);
         seen.chunks += 1;
-        if let Some(answer) = &mut self.responder {
-            answer(sends, socket, bytes);
+        if let Some(responder) = &mut self.responder {
+            responder(sends, socket, bytes);
         }
     }
 
@@ -78,17 +78,17 @@ impl Handler for Record {
         seen.backlog = Some(backlog_bytes);
     }
 
-    fn closed(&mut self, _: &mut Sends, socket: Socket, why: CloseCause) {
+    fn closed(&mut self, _: &mut Sends, socket: Socket, cause: CloseCause) {
         assert_eq!(self.live.remove(&socket.slot), Some(socket));
         let seen = self.seen.get_mut(&socket).expect("accepted before");
-        assert!(seen.closed.replace(why).is_none(), "closed twice");
+        assert!(seen.closed.replace(cause).is_none(), "closed twice");
     }
 }
 
 /// Runs an engine turn by turn, with a clock that the test can advance.
 pub(super) struct Harness {
     pub engine: Engine,
-    pub record: Record,
+    pub record: Recorder,
     pub address: SocketAddr,
     start: Instant,
     /// Added to the clock, to skip waiting times.
@@ -99,22 +99,22 @@ impl Harness {
     pub fn new(config: &Config) -> Self {
         let mut engine = Engine::new(config, event_fd().unwrap()).unwrap();
         let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
-        let record = Record::default();
+        let record = Recorder::default();
         Self { engine, record, address, start: now(), ahead_ms: 0 }
     }
 
-    /// One ring with `usable` slots, and those reserved for refusing connections.
+    /// One ring with `usable` slots, plus those reserved for rejecting connections.
     pub fn small(kind: Kind, usable: u32) -> Self {
         let ring_slots = Some(usable + limits::REJECT_SLOTS);
         Self::new(&Config { connections_max: usable, ring_slots, ..config_for(kind) })
     }
 
     pub fn echo(kind: Kind) -> Self {
-        let mut bed = Self::new(&config_for(kind));
-        bed.record.responder = Some(Box::new(|sends, socket, bytes| {
+        let mut harness = Self::new(&config_for(kind));
+        harness.record.responder = Some(Box::new(|sends, socket, bytes| {
             sends.send(socket, bytes);
         }));
-        bed
+        harness
     }
 
     fn now_ms(&self) -> u64 {
@@ -122,11 +122,15 @@ impl Harness {
     }
 
     /// Runs turns, sleeping in between like a core, until the condition holds.
-    pub fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Engine, &mut Record) -> bool) {
+    pub fn run_until(
+        &mut self,
+        what: &str,
+        mut condition: impl FnMut(&mut Engine, &mut Recorder) -> bool,
+    ) {
         let deadline = now() + TIMEOUT;
         loop {
             let turn = self.engine.turn(self.now_ms(), &mut self.record);
-            if holds(&mut self.engine, &mut self.record) {
+            if condition(&mut self.engine, &mut self.record) {
                 return;
             }
             assert!(now() < deadline, "never: {what}; {:?}", self.engine.sends().counters);
@@ -150,19 +154,18 @@ impl Harness {
         let stream = self.connect();
         let local = stream.local_addr().unwrap();
         let mut found = None;
-        self.until("accepted", |_, record| {
+        self.run_until("accepted", |_, record| {
             found = record.order.iter().copied().rev().find(|s| record.seen[s].peer == Some(local));
             found.is_some()
         });
         (stream, found.unwrap())
     }
 
-    pub fn seen(&self, socket: Socket) -> &Seen {
+    pub fn seen(&self, socket: Socket) -> &ConnectionLog {
         &self.record.seen[&socket]
     }
 }
 
-/// The default configuration for this kind of engine.
 pub(super) fn config_for(kind: Kind) -> Config {
     Config { kind, ..Config::default() }
 }
@@ -196,7 +199,7 @@ fn now() -> Instant {
 
 /// Runs a blocking peer on another thread.
 #[allow(clippy::disallowed_methods)] // Joined by the test.
-pub(super) fn peer<T: Send + 'static>(
+pub(super) fn spawn_peer<T: Send + 'static>(
     run: impl FnOnce() -> T + Send + 'static,
 ) -> std::thread::JoinHandle<T> {
     std::thread::spawn(run)

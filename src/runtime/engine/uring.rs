@@ -27,7 +27,7 @@ use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::AsFd;
 use wait::Watch;
 
-/// The sockets of one core. Made and used on that core's thread only.
+/// The sockets of one core. Created and used on that core's thread only.
 pub(super) struct Engine {
     /// Declared first, so that it is dropped before the buffers it may read from.
     rings: Vec<Ring>,
@@ -52,13 +52,11 @@ pub(super) struct Engine {
 impl Engine {
     /// Creates the first ring. `core_waker` is an eventfd that other threads write to wake the
     /// core; it need not be read.
-    ///
-    /// Errors: what the host does not offer, with the remedy.
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
-        let files = sys::limit_of(Resource::Nofile);
-        let most = config.ring_slots.unwrap_or(RING_SLOTS_MAX).min(RING_SLOTS_MAX);
-        let wanted = config.connections_max.saturating_add(REJECT_SLOTS);
-        let ring_slots = most.min(wanted).min(u32::try_from(files).unwrap_or(u32::MAX));
+        let files = sys::soft_limit(Resource::Nofile);
+        let slots_max = config.ring_slots.unwrap_or(RING_SLOTS_MAX).min(RING_SLOTS_MAX);
+        let needed = config.connections_max.saturating_add(REJECT_SLOTS);
+        let ring_slots = slots_max.min(needed).min(u32::try_from(files).unwrap_or(u32::MAX));
         if ring_slots <= REJECT_SLOTS {
             return Err(EngineError::Files { limit: files });
         }
@@ -176,7 +174,7 @@ impl Engine {
                     Op::Install => self.on_install(ring, tag, result),
                     Op::Cancel => self.on_cancel_failed(ring, tag),
                     Op::Watch => progress.tasks |= self.on_watch(tag, flags) == wait::TASKS,
-                    Op::Option => self.sends.counters.quick_acks_refused += 1,
+                    Op::Option => self.sends.counters.quick_acks_failed += 1,
                     Op::Ignored => {}
                 }
             }
@@ -196,7 +194,6 @@ impl Engine {
     }
 }
 
-/// For tests.
 #[cfg(test)]
 impl Engine {
     pub fn ring_count(&self) -> usize {
@@ -223,11 +220,11 @@ impl Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        let mut quiet = true;
+        let mut is_quiesced = true;
         for ring in &mut self.rings {
-            quiet &= ring.quiesce();
+            is_quiesced &= ring.quiesce();
         }
-        if quiet {
+        if is_quiesced {
             // SAFETY: dropped once, here; no request refers to the send buffers any more. When one
             // does after all, they are leaked.
             unsafe { ManuallyDrop::drop(&mut self.sends) };

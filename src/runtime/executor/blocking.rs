@@ -1,7 +1,7 @@
 //! Runs work that would block a core on separate threads. Each core has one for the server's own
 //! work and one for tenants' jobs, so that no tenant can delay a Raft snapshot.
 
-use super::{Local, current, sleep};
+use super::{LocalExecutor, current, sleep};
 use async_task::Runnable;
 use rustix::thread::{CpuSet, sched_setaffinity};
 use std::cell::OnceCell;
@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
 
-/// Jobs that may wait for the thread. Further callers wait until there is room.
+/// Queue capacity. Further callers wait until a slot is free.
 const JOBS_MAX: usize = 64;
 
 /// Pause before the next attempt to queue a job.
@@ -60,7 +60,7 @@ pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send +
 }
 
 async fn run_on<T: Send + 'static>(
-    worker: fn(&Local) -> &Worker,
+    worker: fn(&LocalExecutor) -> &Worker,
     work: Box<dyn FnOnce() -> T + Send>,
 ) -> T {
     #[cfg(any(test, feature = "simulation"))]
@@ -75,7 +75,7 @@ async fn run_on<T: Send + 'static>(
     loop {
         match jobs.try_send(job) {
             Ok(()) => return task.await,
-            Err(TrySendError::Full(back)) => job = back,
+            Err(TrySendError::Full(returned)) => job = returned,
             Err(TrySendError::Disconnected(job)) => {
                 job.run();
                 return task.await;

@@ -1,4 +1,4 @@
-//! Outgoing TCP connections, and time limits for what is done with them.
+//! Outgoing TCP connections, and timeouts.
 
 use super::{Pollable, sleep};
 use futures_lite::future;
@@ -10,14 +10,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Connects without blocking the thread.
-///
-/// # Errors
-/// As `connect(2)`; the user's limit of watched descriptors.
-pub async fn connect(to: SocketAddr) -> io::Result<Pollable<TcpStream>> {
-    let family = if to.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+pub async fn connect(address: SocketAddr) -> io::Result<Pollable<TcpStream>> {
+    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(family, SocketType::STREAM, flags, Some(ipproto::TCP))?;
-    let is_connected = match start(&socket, &to) {
+    let is_connected = match start(&socket, &address) {
         Ok(()) => true,
         Err(Errno::INPROGRESS) => false,
         Err(error) => return Err(error.into()),
@@ -34,9 +31,9 @@ pub async fn connect(to: SocketAddr) -> io::Result<Pollable<TcpStream>> {
 
 /// The result of `work`, or `None` if `limit` passes first.
 pub async fn with_timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
-    let over = async {
+    let timeout = async {
         sleep(limit).await;
         None
     };
-    future::or(async { Some(work.await) }, over).await
+    future::or(async { Some(work.await) }, timeout).await
 }

@@ -28,9 +28,6 @@ pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Ve
 }
 
 /// [`resolve`] for threads without an executor.
-///
-/// # Errors
-/// As [`resolve`].
 pub fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);
@@ -65,8 +62,8 @@ mod tests {
 
     #[test]
     fn names_are_resolved() {
-        let found = crate::executor::run(resolve(("localhost", 80))).unwrap().unwrap();
-        assert!(found[0].ip().is_loopback());
+        let resolved = crate::executor::run(resolve(("localhost", 80))).unwrap().unwrap();
+        assert!(resolved[0].ip().is_loopback());
         assert!(resolve_blocking("localhost", 80).unwrap()[0].ip().is_loopback());
     }
 }

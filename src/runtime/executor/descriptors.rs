@@ -1,7 +1,7 @@
 //! The descriptors that tasks of one thread wait for, in one epoll instance.
 
 use super::tasks::Remote;
-use super::{Local, current};
+use super::{LocalExecutor, current};
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use std::cell::{Cell, RefCell};
@@ -48,11 +48,11 @@ impl Descriptors {
         self.epoll.try_clone()
     }
 
-    /// Fetches events and calls their listeners. Blocks up to `timeout`; `None` blocks until an
+    /// Fetches events and calls their listeners. Blocks up to `duration`; `None` blocks until an
     /// event.
-    pub fn poll_events(&self, patience: Option<Duration>) {
+    pub fn poll_events(&self, duration: Option<Duration>) {
         let mut events = self.events.take();
-        let timeout = patience.map(|time| Timespec {
+        let timeout = duration.map(|time| Timespec {
             tv_sec: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
             tv_nsec: i64::from(time.subsec_nanos()),
         });
@@ -79,7 +79,7 @@ impl Descriptors {
 
 /// Stops watching a descriptor when dropped.
 pub struct WatchGuard {
-    local: Rc<Local>,
+    local: Rc<LocalExecutor>,
     id: u64,
 }
 
@@ -90,12 +90,12 @@ impl Drop for WatchGuard {
     }
 }
 
-/// Reports the events in `flags` of a descriptor to `listener` until the returned value is dropped.
-/// Then the descriptor must be closed or watched anew: the kernel stops watching it when its last
+/// Reports the events in `flags` of a descriptor to `listener` until the returned guard is dropped.
+/// Then the descriptor must be closed or watched again: the kernel stops watching it when its last
 /// copy is closed.
 ///
 /// # Errors
-/// The user's limit of watched descriptors.
+/// The user's limit of watched descriptors is reached.
 pub fn watch(
     fd: impl AsFd,
     flags: EventFlags,
@@ -113,7 +113,7 @@ pub fn watch(
 pub struct Pollable<T: AsFd> {
     // Removed from epoll before it is closed, by the order of the fields.
     watched: Registered<T>,
-    sides: Rc<Sides>,
+    sides: Rc<Directions>,
 }
 
 /// Removes a descriptor from the epoll instance before closing it, because copies of it may stay
@@ -130,28 +130,28 @@ impl<T: AsFd> Drop for Registered<T> {
 }
 
 #[derive(Default)]
-struct Side {
+struct Readiness {
     waker: RefCell<Option<Waker>>,
     /// Counts events, so that a task notices those after it began to wait.
     events: Cell<u64>,
-    /// The kernel will report an event. Any event resets this for both sides.
+    /// The kernel will report an event. Any event resets this for both directions.
     armed: Cell<bool>,
 }
 
 #[derive(Default)]
-struct Sides {
-    read: Side,
-    write: Side,
+struct Directions {
+    read: Readiness,
+    write: Readiness,
 }
 
-impl Listener for Sides {
+impl Listener for Directions {
     fn on_event(&self, flags: EventFlags) {
-        let over = flags.intersects(EventFlags::ERR | EventFlags::HUP);
-        for (side, wanted) in
+        let is_closed = flags.intersects(EventFlags::ERR | EventFlags::HUP);
+        for (side, interest) in
             [(&self.read, EventFlags::IN | EventFlags::RDHUP), (&self.write, EventFlags::OUT)]
         {
             side.armed.set(false);
-            if over || flags.intersects(wanted) {
+            if is_closed || flags.intersects(interest) {
                 side.events.set(side.events.get() + 1);
             }
             // A task that waits for the other side registers again.
@@ -165,11 +165,8 @@ impl Listener for Sides {
 impl<T: AsFd> Pollable<T> {
     /// Takes a descriptor, which should be non-blocking. Call it on the thread that will wait for
     /// it.
-    ///
-    /// # Errors
-    /// The user's limit of watched descriptors.
     pub fn new(inner: T) -> io::Result<Self> {
-        let sides = Rc::new(Sides::default());
+        let sides = Rc::new(Directions::default());
         // No events are requested until a task waits.
         let watched = watch(&inner, EventFlags::ONESHOT, sides.clone())?;
         Ok(Self { watched: Registered { watched, inner }, sides })
@@ -180,22 +177,16 @@ impl<T: AsFd> Pollable<T> {
     }
 
     /// Waits until there is input or the end of it. Completes at once if there is already.
-    ///
-    /// # Errors
-    /// The kernel cannot watch the descriptor.
     pub async fn readable(&self) -> io::Result<()> {
         self.wait(&self.sides.read).await
     }
 
     /// Waits until the descriptor is writable or has failed.
-    ///
-    /// # Errors
-    /// The kernel cannot watch the descriptor.
     pub async fn writable(&self) -> io::Result<()> {
         self.wait(&self.sides.write).await
     }
 
-    async fn wait(&self, side: &Side) -> io::Result<()> {
+    async fn wait(&self, side: &Readiness) -> io::Result<()> {
         let before = side.events.get();
         poll_fn(|cx: &mut Context<'_>| {
             if side.events.get() != before {
@@ -210,10 +201,11 @@ impl<T: AsFd> Pollable<T> {
         .await
     }
 
-    /// Requests one event for the waiting sides. The kernel reports it at once if it holds already.
+    /// Requests one event for the directions that have a waiter. The kernel reports it immediately
+    /// if the descriptor is already ready.
     fn arm(&self) -> io::Result<()> {
         let mut flags = EventFlags::ONESHOT;
-        let is_awaited = |side: &Side| {
+        let is_awaited = |side: &Readiness| {
             side.armed.set(side.waker.borrow().is_some());
             side.armed.get()
         };

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn every_address_is_tried_and_a_silent_one_costs_one_delay() {
+    fn unresponsive_address_delays_fallback_once() {
         assert_eq!(race(&[OPEN, OPEN]), (Ok(0), 0));
         assert_eq!(race(&[REFUSES, NO_ROUTE, OPEN]), (Ok(2), 0));
         assert_eq!(race(&[DROPS, DROPS, OPEN]), (Ok(2), 2));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_has_refused_only_if_all_its_usable_addresses_have() {
+    fn connection_refused_only_if_all_usable_addresses_refuse() {
         assert_eq!(race(&[]).0, Err(ErrorKind::NotFound));
         assert_eq!(race(&[NO_ROUTE, REFUSES, REFUSES]).0, Err(ErrorKind::ConnectionRefused));
         assert_eq!(race(&[REFUSES, DROPS, REFUSES]).0, Err(ErrorKind::TimedOut));

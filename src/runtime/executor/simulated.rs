@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// terminates.
 const ROUND: Duration = Duration::from_micros(1);
 
-/// Maximum duration of a job for the disk, ms.
+/// Maximum duration of a simulated disk operation, ms.
 const DISK_MS_MAX: u64 = 4;
 
 struct Simulation {
@@ -35,9 +35,6 @@ impl Drop for Guard {
 }
 
 /// Runs a future as [`run`](super::run) does, in simulated time.
-///
-/// # Errors
-/// The file limit.
 pub fn run<T>(seed: u64, work: impl Future<Output = T>) -> io::Result<T> {
     let random = StdRng::seed_from_u64(seed);
     CURRENT.replace(Some(Simulation { now: super::now(), random }));
@@ -55,7 +52,6 @@ pub fn is_on() -> bool {
     now().is_some()
 }
 
-/// Lets the time of a round pass.
 pub fn advance_round() {
     advance(ROUND);
 }
@@ -72,7 +68,7 @@ pub fn random() -> StdRng {
     })
 }
 
-/// Waits as long as the disk needs for a job.
+/// Sleeps for the duration of a simulated disk operation.
 pub async fn use_disk() {
     sleep(Duration::from_micros(random().random_range(0..=DISK_MS_MAX * 1_000))).await;
 }

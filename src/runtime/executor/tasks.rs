@@ -45,8 +45,8 @@ impl Remote {
 }
 
 /// True if this thread runs the executor that `remote` belongs to.
-fn is_own(remote: &Arc<Remote>) -> bool {
-    let is_own = |local: &super::Local| Arc::ptr_eq(&local.tasks.remote, remote);
+fn is_current(remote: &Arc<Remote>) -> bool {
+    let is_own = |local: &super::LocalExecutor| Arc::ptr_eq(&local.tasks.remote, remote);
     // Fails while the thread ends, when nothing runs here any more.
     CURRENT.try_with(|it| it.borrow().as_deref().is_some_and(is_own)).unwrap_or(false)
 }
@@ -60,7 +60,7 @@ impl Tasks {
     pub fn spawn<T: 'static>(&self, future: BoxedLocal<T>) -> Task<T> {
         let remote = Arc::clone(&self.remote);
         let schedule = move |task: Runnable| {
-            if is_own(&remote) {
+            if is_current(&remote) {
                 CURRENT.with_borrow(|local| {
                     let local = local.as_ref().expect("seen above");
                     local.tasks.ready.borrow_mut().push_back(task);
@@ -128,7 +128,7 @@ impl Root {
 impl Wake for Root {
     fn wake(self: Arc<Self>) {
         self.woken.store(true, Ordering::SeqCst);
-        if !is_own(&self.remote) {
+        if !is_current(&self.remote) {
             self.remote.signal();
         }
     }

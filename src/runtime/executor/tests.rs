@@ -81,7 +81,7 @@ fn dropped_timer_is_removed() {
 }
 
 #[test]
-fn a_descriptor_is_waited_for_on_both_sides() {
+fn reader_and_writer_wait_independently() {
     let (ours, mut theirs) = UnixStream::pair().unwrap();
     ours.set_nonblocking(true).unwrap();
     let filled = run(async move {
@@ -110,14 +110,14 @@ fn a_descriptor_is_waited_for_on_both_sides() {
 }
 
 #[test]
-fn another_thread_wakes_a_sleeping_one() {
+fn remote_waker_wakes_a_sleeping_executor() {
     for _ in 0..200 {
         let (wake, woken) = sync_channel::<Waker>(1);
         let other =
             spawn_thread("waker", None, move || async move { woken.recv().unwrap().wake() });
-        let mut asked = false;
+        let mut was_polled = false;
         let waited = std::future::poll_fn(move |cx| {
-            if std::mem::replace(&mut asked, true) {
+            if std::mem::replace(&mut was_polled, true) {
                 return Poll::Ready(());
             }
             wake.send(cx.waker().clone()).unwrap();

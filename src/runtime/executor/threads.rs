@@ -6,13 +6,10 @@ use std::future::Future;
 use std::io;
 use std::thread::{Builder, JoinHandle};
 
-/// A running thread; see [`spawn_thread`].
 #[derive(Debug)]
 pub struct Thread<T>(JoinHandle<io::Result<T>>);
 
 impl<T> Thread<T> {
-    /// Waits until the thread ends.
-    ///
     /// # Errors
     /// The executor could not be created, or the thread panicked.
     pub fn join(self) -> io::Result<T> {
@@ -43,20 +40,20 @@ where
     F: Future<Output = T> + 'static,
     T: Send + 'static,
 {
-    let all = sched_getaffinity(None)?;
-    let mut own = None;
+    let allowed = sched_getaffinity(None)?;
+    let mut affinity = None;
     for &cpu in cpus {
-        if cpu >= CpuSet::MAX_CPU || !all.is_set(cpu) {
+        if cpu >= CpuSet::MAX_CPU || !allowed.is_set(cpu) {
             return Err(io::Error::other(format!("this process may not use CPU {cpu}")));
         }
-        own.get_or_insert_with(CpuSet::new).set(cpu);
+        affinity.get_or_insert_with(CpuSet::new).set(cpu);
     }
     let body = move || {
-        if let Some(own) = own {
-            sched_setaffinity(None, &own)?;
+        if let Some(affinity) = affinity {
+            sched_setaffinity(None, &affinity)?;
         }
         // Called within the executor, so that it can spawn tasks and use timers.
-        run_with(Some(all), async move { make().await })
+        run_with(Some(allowed), async move { make().await })
     };
     Ok(Thread(Builder::new().name(name.to_owned()).spawn(body)?))
 }

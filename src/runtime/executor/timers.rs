@@ -52,12 +52,10 @@ impl Timers {
     }
 }
 
-/// Completes after `duration`.
 pub fn sleep(duration: Duration) -> Sleep {
     Sleep { at: now().checked_add(duration), entry: None }
 }
 
-/// See [`sleep`].
 #[derive(Debug)]
 pub struct Sleep {
     /// `None`: later than the clock can represent.

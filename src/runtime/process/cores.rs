@@ -32,7 +32,6 @@ impl Placement {
         Self { shards, is_pinned: shards == cpus.len() && usable == cpus.len(), cpus }
     }
 
-    /// The number of shards.
     #[allow(clippy::len_without_is_empty)] // A node has at least one shard.
     pub fn len(&self) -> usize {
         self.shards
@@ -60,9 +59,6 @@ impl Placement {
 }
 
 /// Runs a future on this thread until it ends. For command-line tools, which have no cores.
-///
-/// # Errors
-/// The limit of open files.
 pub fn run_here<T>(work: impl Future<Output = T>) -> io::Result<T> {
     executor::run(work)
 }

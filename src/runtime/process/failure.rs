@@ -1,4 +1,4 @@
-//! Why the process ends, with its exit code.
+//! Fatal errors and exit codes.
 
 /// Exit codes, listed by `--help`. 2 is used by the parser of the command line.
 pub mod exit {
@@ -9,7 +9,7 @@ pub mod exit {
     pub const ADDRESS: u8 = 6;
 }
 
-/// Why the server does not start: the exit code, and a text for the operator.
+/// A startup failure: the exit code, and a message for the operator.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FatalError {
     pub exit: u8,

@@ -28,7 +28,7 @@ unsafe extern "C" fn program_pages(
     _data: *mut libc::c_void,
 ) -> libc::c_int {
     const STOP: libc::c_int = 1;
-    // SAFETY: the loader hands over a description and its table of segments, good for this call.
+    // SAFETY: the loader passes a description and its table of segments, valid for this call.
     let (base, segments) = unsafe {
         let info = &*info;
         if info.dlpi_phdr.is_null() {

@@ -22,8 +22,8 @@ impl MemoryLimit {
             // The allocator reserves address space that it does not use.
             ("RLIMIT_AS", getrlimit(Resource::As).current.map(|bytes| bytes / 2)),
         ];
-        let known = limits.into_iter().filter_map(|(source, bytes)| Some((bytes?, source)));
-        known.min().map(|(bytes, source)| Self { bytes, source })
+        let candidates = limits.into_iter().filter_map(|(source, bytes)| Some((bytes?, source)));
+        candidates.min().map(|(bytes, source)| Self { bytes, source })
     }
 }
 

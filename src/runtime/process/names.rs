@@ -3,7 +3,7 @@
 #[cfg(target_env = "gnu")]
 use std::ffi::{c_char, c_int};
 
-/// Looks hosts and users up with what is in the binary: files, and DNS for hosts.
+/// Restricts host and user lookups to the built-in services: files, and DNS for hosts.
 ///
 /// glibc otherwise loads the libraries that `/etc/nsswitch.conf` names. Those of the machine belong
 /// to another glibc than the one in a static binary, which may end the process.

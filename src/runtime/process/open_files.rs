@@ -23,14 +23,14 @@ pub fn reserve(limit: u64) -> u64 {
 /// Whether a client's connection may stay open. Counts a rejection otherwise.
 pub fn admit_client(socket: impl AsFd) -> bool {
     let limit = limit();
-    counted(number(socket) < limit - reserve(limit))
+    record_admission(number(socket) < limit - reserve(limit))
 }
 
 /// Whether a health check or a forwarded query may open a socket. Clients cause these, so they get
 /// only half of the reserve. Counts a rejection otherwise.
 pub fn admit_outbound() -> bool {
     let limit = limit();
-    counted(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
+    record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
         Ok(lowest_free) => number(lowest_free) < limit - reserve(limit) / 2,
         Err(error) => error != Errno::MFILE,
     })
@@ -38,7 +38,7 @@ pub fn admit_outbound() -> bool {
 
 /// Counts a failed accept as a rejection if no descriptor was left.
 pub fn note_accept_error(errno: Option<i32>) {
-    counted(!matches!(errno, Some(libc::EMFILE | libc::ENFILE)));
+    record_admission(!matches!(errno, Some(libc::EMFILE | libc::ENFILE)));
 }
 
 /// Sockets that were rejected for lack of descriptors.
@@ -50,7 +50,7 @@ fn number(descriptor: impl AsFd) -> u64 {
     descriptor.as_fd().as_raw_fd() as u64
 }
 
-fn counted(is_admitted: bool) -> bool {
+fn record_admission(is_admitted: bool) -> bool {
     if !is_admitted {
         REJECTIONS.fetch_add(1, Relaxed);
     }

@@ -16,9 +16,6 @@ pub struct Peer {
 }
 
 /// Reads `SO_PEERCRED`.
-///
-/// # Errors
-/// The system call failed.
 pub fn credentials(stream: &UnixStream) -> io::Result<Peer> {
     let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut length = size_of::<libc::ucred>() as libc::socklen_t;

@@ -52,9 +52,6 @@ impl Signals {
     }
 
     /// Blocks until a signal arrives or `other` becomes readable.
-    ///
-    /// # Errors
-    /// As `poll(2)` and `read(2)`.
     pub fn wait(&self, other: BorrowedFd<'_>) -> io::Result<WaitEvent> {
         let entry = |fd: BorrowedFd<'_>| libc::pollfd {
             fd: fd.as_raw_fd(),
@@ -82,7 +79,7 @@ impl Signals {
         }
     }
 
-    /// Whether a signal has arrived. It counts as read then.
+    /// Whether a signal has arrived. Consumes it.
     pub fn is_pending(&self) -> bool {
         let mut entry = libc::pollfd { fd: self.fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
         // SAFETY: `entry` is a valid pollfd, and its descriptor is open.

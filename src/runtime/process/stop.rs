@@ -10,11 +10,9 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
-/// The phases of a stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Phase {
-    /// No stop was requested.
     Running = 0,
     /// Stop accepting, notify the clients, and wait a limited time for them to disconnect.
     Drain = 1,
@@ -25,11 +23,11 @@ pub enum Phase {
 /// Each core and the main thread have a clone, which is cheap.
 #[derive(Debug, Clone)]
 pub struct Stop {
-    shared: Arc<Shared>,
+    shared: Arc<StopState>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct StopState {
     phase: AtomicU8,
     /// The number of cores that have not ended.
     running: AtomicUsize,
@@ -43,17 +41,13 @@ struct Shared {
 }
 
 impl Stop {
-    /// For a node with this many cores.
-    ///
-    /// # Errors
-    /// There is no free descriptor.
     pub fn new(cores: usize) -> io::Result<Stop> {
-        let asked = (0..cores).map(|_| event_fd()).collect::<io::Result<_>>()?;
-        let shared = Shared {
+        let requested = (0..cores).map(|_| event_fd()).collect::<io::Result<_>>()?;
+        let shared = StopState {
             phase: AtomicU8::new(Phase::Running as u8),
             running: AtomicUsize::new(cores),
             holds: AtomicUsize::new(0),
-            requested: asked,
+            requested,
             ended: event_fd()?,
         };
         Ok(Stop { shared: Arc::new(shared) })
@@ -97,7 +91,6 @@ impl Stop {
         Hold { stop: self.clone() }
     }
 
-    /// Whether a [`Hold`] exists.
     pub fn is_held(&self) -> bool {
         self.shared.holds.load(Ordering::Acquire) > 0
     }
@@ -116,13 +109,10 @@ impl Stop {
     /// does while the node runs. The first signal requests an orderly stop, the second an immediate
     /// one. If a core ends by itself, the others are stopped as well, because a node without one of
     /// its cores would serve only some of its services.
-    ///
-    /// # Errors
-    /// The signals cannot be read.
     pub fn watch(&self, signals: &Signals) -> io::Result<StopReason> {
-        let mut ending = StopReason::Requested;
+        let mut reason = StopReason::Requested;
         if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == Phase::Running {
-            ending = StopReason::CoreLost;
+            reason = StopReason::CoreLost;
         }
         while self.shared.running.load(Ordering::Acquire) > 0 {
             match signals.wait(self.ended())? {
@@ -133,22 +123,21 @@ impl Stop {
                 WaitEvent::Other => {
                     clear(&self.shared.ended);
                     if self.phase() == Phase::Running {
-                        ending = StopReason::CoreLost;
+                        reason = StopReason::CoreLost;
                         self.request(Phase::Drain);
                     }
                 }
             }
         }
-        Ok(ending)
+        Ok(reason)
     }
 }
 
 /// Why all cores have ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopReason {
-    /// A stop was requested.
     Requested,
-    /// A core ended by itself; its own error says why.
+    /// A core ended by itself; its own error has the reason.
     CoreLost,
 }
 

@@ -18,7 +18,7 @@ fn no_two_keys_share_a_relaxed_name() {
 fn defaults_are_valid() {
     for key in USED {
         let unset = key.default.is_empty();
-        assert!(unset || key.shape.fits(key.default), "{}", key.name);
+        assert!(unset || key.value_type.fits(key.default), "{}", key.name);
         assert!(key.help.ends_with('.'), "{}", key.name);
     }
 }
@@ -190,22 +190,22 @@ fn newer_names_win() {
 
 #[test]
 fn value_types_validate_values() {
-    let whole = ValueType::Integer { min: 1, max: 10, unit: "bytes" };
-    for (shape, value, fits) in [
-        (whole, "1", true),
-        (whole, "10", true),
-        (whole, "0", false),
-        (whole, "11", false),
-        (whole, "-1", false),
-        (whole, "1.5", false),
-        (whole, "99999999999999999999", false),
-        (whole, "", false),
+    let integer = ValueType::Integer { min: 1, max: 10, unit: "bytes" };
+    for (value_type, value, fits) in [
+        (integer, "1", true),
+        (integer, "10", true),
+        (integer, "0", false),
+        (integer, "11", false),
+        (integer, "-1", false),
+        (integer, "1.5", false),
+        (integer, "99999999999999999999", false),
+        (integer, "", false),
         (ValueType::Flag, "true", true),
         (ValueType::Flag, "FALSE", true),
         (ValueType::Flag, "maybe", false),
         (ValueType::OneOf(&["text", "json"]), "JSON", true),
         (ValueType::OneOf(&["text", "json"]), "xml", false),
     ] {
-        assert_eq!(shape.fits(value), fits, "{shape:?} {value}");
+        assert_eq!(value_type.fits(value), fits, "{value_type:?} {value}");
     }
 }

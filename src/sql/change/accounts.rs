@@ -12,7 +12,7 @@ use nacre_shards::key::PUBLIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The three tables.
+/// The contents of the `users`, `roles` and `permissions` tables.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Accounts {
     pub users: BTreeMap<Box<str>, User>,
@@ -24,9 +24,6 @@ pub struct Accounts {
 
 /// Reads the three tables. Roles of unknown users, and actions that Nacos does not have, are
 /// skipped.
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
     let mut accounts = Accounts::default();
     for mut row in session.read(sql::USERS, &[])? {
@@ -61,7 +58,6 @@ pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
 }
 
 impl Accounts {
-    /// All of them as rows.
     pub fn rows(&self) -> Vec<StoredRow> {
         let mut rows = Vec::with_capacity(self.users.len() + self.permissions.len());
         for (name, user) in &self.users {
@@ -92,20 +88,16 @@ pub fn change(
     change: IdentityChange<'_>,
 ) -> Result<TransactionResult, SqlError> {
     match change {
-        IdentityChange::AddPermission { role, resource, action: rights } if tenants.both => {
+        IdentityChange::AddPermission { role, resource, action } if tenants.both => {
             let resource = without_default_namespace(resource).unwrap_or(resource);
-            apply(
-                session,
-                scratch,
-                IdentityChange::AddPermission { role, resource, action: rights },
-            )
+            apply(session, scratch, IdentityChange::AddPermission { role, resource, action })
         }
-        IdentityChange::RemovePermission { role, resource, rights } => {
+        IdentityChange::RemovePermission { role, resource, action } => {
             let Some(short) = without_default_namespace(resource) else {
                 return apply(session, scratch, change);
             };
             let mut remove = |resource: &str| {
-                apply(session, scratch, IdentityChange::RemovePermission { role, resource, rights })
+                apply(session, scratch, IdentityChange::RemovePermission { role, resource, action })
             };
             let (first, second) = (remove(short)?, remove(&format!("{PUBLIC}{short}"))?);
             Ok(if second.rows.is_empty() { first } else { second })
@@ -122,9 +114,9 @@ fn apply(
     change: IdentityChange<'_>,
 ) -> Result<TransactionResult, SqlError> {
     let existing = read(session)?;
-    let verdict =
+    let evaluation =
         decide(scratch, &Command::Identity(change), existing.rows(), QuotaUsage::default())?;
-    for row in &verdict.rows {
+    for row in &evaluation.rows {
         match row {
             StoredRow::User { name, user } => {
                 write_user(session, name, existing.users.get(name), user.as_ref())?;
@@ -136,7 +128,7 @@ fn apply(
             _ => {}
         }
     }
-    Ok(TransactionResult::new(verdict.reply, verdict.rows))
+    Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
 fn write_user(

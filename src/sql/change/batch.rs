@@ -25,15 +25,15 @@ pub fn change(
     let entries = keys.iter().map(|key| Entry::read(session, tenants, key, true));
     let entries = entries.collect::<Result<Vec<_>, _>>()?;
     let mut rows: Vec<_> = entries.iter().map(Entry::row).collect();
-    let mut counted = QuotaUsage::default();
+    let mut usage = QuotaUsage::default();
     let has_quotas = |it| matches!(it, Command::Publish(it) if it.limits.quotas.is_some());
     if batch.commands().any(has_quotas) {
         rows.extend(super::capacities(session, tenants)?);
-        counted = configs::count(session, tenants, batch.namespace)?;
+        usage = configs::count(session, tenants, batch.namespace)?;
     }
-    let verdict = decide(scratch, &Command::Batch(*batch), rows, counted)?;
-    let mut done = TransactionResult::new(verdict.reply, Vec::new());
-    if matches!(done.answer, CommandReply::Rejected(_)) {
+    let evaluation = decide(scratch, &Command::Batch(*batch), rows, usage)?;
+    let mut done = TransactionResult::new(evaluation.reply, Vec::new());
+    if matches!(done.reply, CommandReply::Rejected(_)) {
         // The client must be able to read the conflicting contents immediately.
         return Ok(TransactionResult { entries, ..done });
     }
@@ -50,8 +50,8 @@ pub fn change(
             (_, None) => continue,
         };
         let written = configs::change(session, scratch, tenants, &command)?;
-        if let CommandReply::Rejected(refused) = written.answer {
-            return Err(SqlError::Conflict(refused.text.into_owned()));
+        if let CommandReply::Rejected(rejection) = written.reply {
+            return Err(SqlError::Conflict(rejection.text.into_owned()));
         }
         done.entries.extend(written.entries);
         done.history.extend(written.history);

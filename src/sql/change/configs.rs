@@ -2,7 +2,7 @@
 
 use super::{TransactionResult, decide, legacy_grays};
 use crate::entry::Entry;
-use crate::older::Tables;
+use crate::legacy_schema::Tables;
 use crate::rows::{COPIER, ConfigRow, Tenants, author, baseline, extras, or_null, rule_text};
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
@@ -33,14 +33,14 @@ pub fn change(
     };
     let key = ConfigKey::new(name).map_err(|error| SqlError::Rejected(error.to_string()))?;
     let mut existing = Entry::read(session, tenants, &key, true)?;
-    let mut known = vec![existing.row()];
-    let mut counted = QuotaUsage::default();
+    let mut stored = vec![existing.row()];
+    let mut usage = QuotaUsage::default();
     if quotas.is_some() {
-        known.extend(super::capacities(session, tenants)?);
-        counted = count(session, tenants, name.namespace)?;
+        stored.extend(super::capacities(session, tenants)?);
+        usage = count(session, tenants, name.namespace)?;
     }
-    let mut verdict = decide(scratch, command, known, counted)?;
-    let is_accepted = !matches!(verdict.reply, CommandReply::Rejected(_));
+    let mut evaluation = decide(scratch, command, stored, usage)?;
+    let is_accepted = !matches!(evaluation.reply, CommandReply::Rejected(_));
     let mut writer = Writer { session, tenants, name, history: Vec::new(), tables: None };
     if is_accepted && !existing.leftovers.is_empty() {
         writer.drop_leftovers(&existing)?;
@@ -48,22 +48,22 @@ pub fn change(
     }
     if let Command::Remove(remove) = command
         && is_accepted
-        && verdict.rows.is_empty()
+        && evaluation.rows.is_empty()
         && !remove.gray.is_empty()
     {
         // As in Nacos, stopping a release also deletes a row that only the old tables have.
         writer.drop_legacy_gray(remove.gray)?;
     }
-    let mut done = TransactionResult::new(verdict.reply, Vec::new());
-    let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
+    let mut done = TransactionResult::new(evaluation.reply, Vec::new());
+    let Some(StoredRow::Config { formal, grays, .. }) = evaluation.rows.first() else {
         // A client whose CAS failed must be able to read the current content immediately.
         return Ok(TransactionResult { entries: vec![existing], ..done });
     };
     if !command.keeps_history() {
         // Other servers find changes by their history rows, so only the contents are omitted.
-        verdict.history.iter_mut().for_each(|row| row.content = None);
+        evaluation.history.iter_mut().for_each(|row| row.content = None);
     }
-    writer.write_history(&verdict.history, &existing)?;
+    writer.write_history(&evaluation.history, &existing)?;
     match command {
         Command::Publish(_) if gray.is_none() => {
             formal.iter().try_for_each(|formal| writer.put_config(formal, &existing))?;
@@ -73,11 +73,11 @@ pub fn change(
         }
         _ => {}
     }
-    for gray in grays.iter().filter(|known| gray == Some(&*known.name)) {
+    for gray in grays.iter().filter(|stored| gray == Some(&*stored.name)) {
         writer.put_gray(gray, &existing)?;
     }
-    let is_gone = |row: &&ConfigRow<Gray>| !grays.iter().any(|gray| gray.name == row.value.name);
-    for row in existing.grays.iter().filter(is_gone) {
+    let is_removed = |row: &&ConfigRow<Gray>| !grays.iter().any(|gray| gray.name == row.value.name);
+    for row in existing.grays.iter().filter(is_removed) {
         writer.drop_gray(row.mark.id, &row.value.name)?;
     }
     done.history = writer.history;
@@ -102,9 +102,8 @@ struct Writer<'a> {
     session: &'a mut dyn Session,
     tenants: Tenants,
     name: ConfigName<'a>,
-    /// Numbers of the rows of history that were written.
+    /// IDs of the history rows that were written.
     history: Vec<u64>,
-    /// See [`Writer::with_tables`].
     tables: Option<Tables>,
 }
 
@@ -129,7 +128,7 @@ impl<'a> Writer<'a> {
 
     fn put_config(&mut self, formal: &Variant, existing: &Entry) -> Result<(), SqlError> {
         let details = formal.details();
-        let about: [Value; 3] = [
+        let content_values: [Value; 3] = [
             details.app_name.into(),
             (&*formal.content()).into(),
             formal.md5.to_hex().as_str().into(),
@@ -142,17 +141,18 @@ impl<'a> Writer<'a> {
             or_null(details.schema),
             details.encrypted_data_key.into(),
         ];
-        for (tenant, by) in self.spellings(formal) {
+        for (tenant, author_values) in self.spellings(formal) {
             let old: Vec<_> =
                 existing.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
             if old.is_empty() {
                 let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
-                let values = [&name[..], &about, &by, &rest].concat();
+                let values = [&name[..], &content_values, &author_values, &rest].concat();
                 let id = self.session.write(sql::ADD_CONFIG, &values)?;
                 self.put_tags(id, ("", details.tags), tenant)?;
             }
             for row in old {
-                let values = [&about[..], &by, &rest, &[row.mark.id.into()]].concat();
+                let values =
+                    [&content_values[..], &author_values, &rest, &[row.mark.id.into()]].concat();
                 self.session.write_if_unchanged(sql::SET_CONFIG, &values)?;
                 self.put_tags(row.mark.id, (row.value.details().tags, details.tags), tenant)?;
             }
@@ -223,12 +223,12 @@ impl<'a> Writer<'a> {
     fn put_gray(&mut self, gray: &Gray, existing: &Entry) -> Result<(), SqlError> {
         let variant = &gray.variant;
         let details = variant.details();
-        for (tenant, by) in self.spellings(variant) {
+        for (tenant, author_values) in self.spellings(variant) {
             let name = ConfigName { namespace: tenant, ..self.name };
             let (session, tables) = self.with_tables()?;
-            legacy_grays::put(session, tables, name, gray, &by)?;
-            let [ip, user] = by;
-            let about: [Value; 7] = [
+            legacy_grays::put(session, tables, name, gray, &author_values)?;
+            let [ip, user] = author_values;
+            let gray_values: [Value; 7] = [
                 rule_text(gray.rule()).as_str().into(),
                 details.app_name.into(),
                 (&*variant.content()).into(),
@@ -237,16 +237,16 @@ impl<'a> Writer<'a> {
                 user,
                 details.encrypted_data_key.into(),
             ];
-            let is_it =
+            let is_target =
                 |row: &&ConfigRow<Gray>| row.origin.tenant == tenant && row.value.name == gray.name;
-            let old: Vec<_> = existing.grays.iter().filter(is_it).collect();
+            let old: Vec<_> = existing.grays.iter().filter(is_target).collect();
             if old.is_empty() {
                 let name =
                     [self.name.data_id, self.name.group, tenant, &gray.name].map(Value::from);
-                self.session.write(sql::ADD_GRAY, &[&name[..], &about].concat())?;
+                self.session.write(sql::ADD_GRAY, &[&name[..], &gray_values].concat())?;
             }
             for row in old {
-                let values = [&about[..], &[row.mark.id.into()]].concat();
+                let values = [&gray_values[..], &[row.mark.id.into()]].concat();
                 self.session.write_if_unchanged(sql::SET_GRAY, &values)?;
             }
         }
@@ -269,7 +269,7 @@ impl<'a> Writer<'a> {
                 content: row.content.as_deref().unwrap_or_default(),
                 md5: row.md5,
                 details: row.details.get(),
-                by: [&row.source_ip, author(&row.source_user)],
+                source: [&row.source_ip, author(&row.source_user)],
                 comment: &row.comment,
                 operation: row.operation,
                 gray,
@@ -288,13 +288,19 @@ impl<'a> Writer<'a> {
             }
             if let Some(id) = copy_id.filter(|_| other != tenant) {
                 let by = [&*row.source_ip, COPIER];
-                self.add_history(&Revision { id, tenant: other, by, comment: "", ..revision })?;
+                self.add_history(&Revision {
+                    id,
+                    tenant: other,
+                    source: by,
+                    comment: "",
+                    ..revision
+                })?;
             }
         }
         Ok(())
     }
 
-    /// Keeps a row's content in history, under the name of [`COPIER`].
+    /// Saves a row's content in history, with [`COPIER`] as the author.
     fn archive(
         &mut self,
         tenant: &str,
@@ -309,7 +315,7 @@ impl<'a> Writer<'a> {
             content: &old.content(),
             md5: old.md5,
             details: old.details(),
-            by: [source_ip, COPIER],
+            source: [source_ip, COPIER],
             comment: "",
             operation,
             gray: gray.map(|gray| (&*gray.name, gray.rule())),
@@ -317,7 +323,7 @@ impl<'a> Writer<'a> {
     }
 
     fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), SqlError> {
-        let Revision { id, tenant, content, md5, details, by, comment, operation, gray } =
+        let Revision { id, tenant, content, md5, details, source: by, comment, operation, gray } =
             *revision;
         // Before 2.5, Nacos keeps no history of gray releases, and would take the row for a change
         // of the formal config.
@@ -353,7 +359,7 @@ struct Revision<'a> {
     md5: Md5,
     details: Details<'a>,
     /// `src_ip` and `src_user`.
-    by: [&'a str; 2],
+    source: [&'a str; 2],
     comment: &'a str,
     operation: Operation,
     gray: Option<(&'a str, Rule<'a>)>,

@@ -4,7 +4,7 @@
 //! as well, and at startup copy every row into `config_info_gray` that is missing or older there. A
 //! row that outlives its release would therefore start the release again.
 
-use crate::older::Tables;
+use crate::legacy_schema::Tables;
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
 use nacre_shards::config::entry::Gray;
@@ -36,14 +36,14 @@ impl<'a> LegacyRow<'a> {
     }
 }
 
-/// Writes a gray variant under the tenant `name.namespace`; `by` is `src_ip` and `src_user`. Call
-/// it before writing `config_info_gray`, whose row must not be older.
+/// Writes a gray variant under the tenant `name.namespace`; `source` is `src_ip` and `src_user`.
+/// Call it before writing `config_info_gray`, whose row must not be older.
 pub fn put(
     session: &mut dyn Session,
     tables: &Tables,
     name: ConfigName<'_>,
     gray: &Gray,
-    by: &[Value; 2],
+    source: &[Value; 2],
 ) -> Result<(), SqlError> {
     let Some(row) = LegacyRow::new(tables, &gray.name) else { return Ok(()) };
     let (variant, rule) = (&gray.variant, gray.rule());
@@ -53,7 +53,7 @@ pub fn put(
         (&*variant.content()).into(),
         (&*variant.md5.to_hex()).into(),
     ];
-    values.extend_from_slice(by);
+    values.extend_from_slice(source);
     let (update, insert) = match (&row, rule.kind) {
         (LegacyRow::Beta, RuleKind::Beta) => {
             values.extend([rule.expression.into(), details.encrypted_data_key.into()]);

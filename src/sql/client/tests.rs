@@ -26,8 +26,8 @@ impl MockDatabase {
         let (jobs, inbox) = sync_channel(jobs_max);
         let (sender, reports) = sync_channel(16);
         let tables = Arc::<Tables>::default();
-        let ends = DatabaseChannels { jobs, reports, core_waker: core_waker.clone() };
-        let database = Database::new(ends, tables.clone(), |_| {}).unwrap();
+        let channels = DatabaseChannels { jobs, reports, core_waker: core_waker.clone() };
+        let database = Database::new(channels, tables.clone(), |_| {}).unwrap();
         Self { database, tables, inbox, sender, core_waker }
     }
 
@@ -36,7 +36,7 @@ impl MockDatabase {
         self.core_waker.wake_if_asleep();
     }
 
-    async fn up(&self) {
+    async fn make_ready(&self) {
         self.report(vec![Report::Health(Health::Writable("h".to_owned())), Report::Loaded]);
         assert_eq!(self.database.ready(TIMEOUT).await, Ok(true));
     }
@@ -52,17 +52,17 @@ fn row() -> StoredRow {
 #[test]
 fn rows_are_visible_before_the_writer_gets_its_reply() {
     executor::run(async {
-        let played = MockDatabase::new(4);
-        played.up().await;
-        let (done, answered) = nacre_storage::raft::runtime::once();
-        let tables = played.tables.clone();
-        played.database.change(Bytes::from_static(b"x"), move |outcome| {
+        let mock = MockDatabase::new(4);
+        mock.make_ready().await;
+        let (done, replied) = nacre_storage::raft::runtime::once();
+        let tables = mock.tables.clone();
+        mock.database.change(Bytes::from_static(b"x"), move |outcome| {
             let _ = done.put((outcome, tables.get(NAME).is_some()));
         });
-        let Ok(Job::Change { ticket, .. }) = played.inbox.try_recv() else { panic!("a job") };
+        let Ok(Job::Change { ticket, .. }) = mock.inbox.try_recv() else { panic!("a job") };
         let outcome = Ok(CommandReply::Done { revision: 1 });
-        played.report(vec![Report::Rows(vec![row()]), Report::Changed { ticket, outcome }]);
-        assert_eq!(answered.await, Ok((Ok(CommandReply::Done { revision: 1 }), true)));
+        mock.report(vec![Report::Rows(vec![row()]), Report::Changed { ticket, outcome }]);
+        assert_eq!(replied.await, Ok((Ok(CommandReply::Done { revision: 1 }), true)));
     })
     .unwrap();
 }
@@ -70,22 +70,22 @@ fn rows_are_visible_before_the_writer_gets_its_reply() {
 #[test]
 fn overflow_is_rejected_immediately_and_counted() {
     executor::run(async {
-        let played = MockDatabase::new(2);
+        let mock = MockDatabase::new(2);
         let outcomes = Rc::new(RefCell::new(Vec::new()));
         let change = |bytes: usize| {
             let outcomes = outcomes.clone();
             let note = move |outcome: Result<CommandReply, CommitError>| {
                 outcomes.borrow_mut().push(outcome.unwrap_err());
             };
-            played.database.change(vec![0; bytes].into(), note);
+            mock.database.change(vec![0; bytes].into(), note);
         };
         change(1);
-        played.up().await;
+        mock.make_ready().await;
         change(JOB_BYTES_MAX + 1);
         (0..3).for_each(|_| change(1));
         let seen = [CommitError::Starting, CommitError::Full, CommitError::Full];
         assert_eq!(*outcomes.borrow(), seen, "two of four wait");
-        assert_eq!(played.database.counters.rejected_full.get(), 2);
+        assert_eq!(mock.database.counters.rejected_full.get(), 2);
     })
     .unwrap();
 }
@@ -93,13 +93,13 @@ fn overflow_is_rejected_immediately_and_counted() {
 #[test]
 fn ready_reports_timeout_error_and_stop() {
     executor::run(async {
-        let played = MockDatabase::new(1);
-        let why = || "no such table".to_owned();
-        played.report(vec![Report::Health(Health::Unavailable(why()))]);
-        let late = played.database.ready(Duration::from_millis(1)).await.unwrap_err().to_string();
+        let mock = MockDatabase::new(1);
+        let reason = || "no such table".to_owned();
+        mock.report(vec![Report::Health(Health::Unavailable(reason()))]);
+        let late = mock.database.ready(Duration::from_millis(1)).await.unwrap_err().to_string();
         assert!(late.contains("within 0 s"), "{late}");
-        played.report(vec![Report::Health(Health::Unusable(why()))]);
-        let unusable = played.database.ready(TIMEOUT).await.unwrap_err().to_string();
+        mock.report(vec![Report::Health(Health::Unusable(reason()))]);
+        let unusable = mock.database.ready(TIMEOUT).await.unwrap_err().to_string();
         assert!(unusable.contains("is unusable: no such table"), "{unusable}");
         let stopped = MockDatabase::new(1);
         stopped.database.stop();

@@ -12,17 +12,14 @@ use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream}
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client;
 
-/// Encrypts connections with these settings.
 #[derive(Clone)]
 pub struct Tls(pub Arc<ClientConfig>);
 
-/// Encrypts one connection.
 pub struct Handshake {
     config: Arc<ClientConfig>,
     host: ServerName<'static>,
 }
 
-/// An encrypted connection.
 pub struct Encrypted<S>(client::TlsStream<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Tls {
@@ -42,8 +39,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Hands
     type Future = Pin<Box<dyn Future<Output = io::Result<Encrypted<S>>> + Send>>;
 
     fn connect(self, stream: S) -> Self::Future {
-        let ended = TlsConnector::from(self.config).connect(self.host, stream);
-        Box::pin(async move { ended.await.map(Encrypted) })
+        let handshake = TlsConnector::from(self.config).connect(self.host, stream);
+        Box::pin(async move { handshake.await.map(Encrypted) })
     }
 }
 

@@ -32,7 +32,6 @@ impl<'de> Deserialize<'de> for Base64Bytes {
     }
 }
 
-/// An encrypted data key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
     pub format: u32,
@@ -80,9 +79,6 @@ impl Envelope {
     }
 
     /// Atomically replaces the directory's envelope.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn write(&self, dir: &Path) -> io::Result<()> {
         let text = format!("{:#}\n", serde_json::to_value(self)?);
         nacre_runtime::file::write_atomic(&dir.join(FILE), text.as_bytes())
@@ -107,10 +103,11 @@ mod tests {
         }"#;
         fs::write(dir.join(FILE), text).unwrap();
         let annotations = [("a.example.org".to_owned(), vec![3])].into();
-        let known = Envelope::new("/run/kms.sock".into(), "k1".into(), vec![0, 1, 2], annotations);
-        assert_eq!(Envelope::read(&dir).unwrap().as_ref(), Some(&known));
-        known.write(&dir).unwrap();
-        assert_eq!(Envelope::read(&dir).unwrap(), Some(known));
+        let expected =
+            Envelope::new("/run/kms.sock".into(), "k1".into(), vec![0, 1, 2], annotations);
+        assert_eq!(Envelope::read(&dir).unwrap().as_ref(), Some(&expected));
+        expected.write(&dir).unwrap();
+        assert_eq!(Envelope::read(&dir).unwrap(), Some(expected));
         fs::write(dir.join(FILE), text.replace("\"format\": 1", "\"format\": 2")).unwrap();
         let error = Envelope::read(&dir).unwrap_err().to_string();
         assert!(error.contains("unsupported format 2"), "{error}");

@@ -5,7 +5,7 @@ use super::DecodeError;
 use super::encoding::{StoredEntry, Totals, put_log_id, put_stored_membership, unpack};
 use super::files::{Files, Overlay, sync_and_drop_cache};
 use super::limits::STORE_CACHE_BYTES;
-use super::store::log_file::{self, older, replay};
+use super::store::log_file::{self, legacy, replay};
 use super::store::redb_file::{EMPTY, FileError, Identity, META, read_identity};
 use super::store::state_file::{self, RECORDS, check_record, check_totals};
 use super::types::{LogId, Membership, Payload, Vote, term_of};
@@ -29,7 +29,6 @@ pub fn reading() -> Option<&'static str> {
     READING.get()
 }
 
-/// One problem in the files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The path of the file.
@@ -82,7 +81,6 @@ pub struct CheckReport {
     pub digest: u64,
 }
 
-/// How thoroughly to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Thoroughness {
     /// Every page and every checksum.
@@ -95,17 +93,17 @@ pub enum Thoroughness {
 ///
 /// # Errors
 /// The files do not exist or cannot be read.
-pub fn look(files: &dyn Files, thoroughness: Thoroughness) -> std::io::Result<CheckReport> {
+pub fn file_report(files: &dyn Files, thoroughness: Thoroughness) -> std::io::Result<CheckReport> {
     let mut look = CheckReport::default();
     let mut digest = Digest::default();
     let names = [log_file::NAME, state_file::NAME];
     let exists = [files.exists(names[0])?, files.exists(names[1])?];
-    if !exists[0] && files.exists(older::NAME)? {
+    if !exists[0] && files.exists(legacy::NAME)? {
         return Err(std::io::Error::new(
             std::io::ErrorKind::Unsupported,
             format!(
                 "{} has an older format; start nacre once to convert it to {}",
-                files.display_path(older::NAME),
+                files.display_path(legacy::NAME),
                 log_file::NAME
             ),
         ));
@@ -159,20 +157,22 @@ fn check_file(
     files: &dyn Files,
     name: &'static str,
     findings: &mut Vec<Finding>,
-    search: impl FnOnce(&mut Vec<String>) -> Result<(), FileError>,
+    scan: impl FnOnce(&mut Vec<String>) -> Result<(), FileError>,
 ) {
-    let mut found = Vec::new();
+    let mut problems = Vec::new();
     READING.set(Some(name));
-    let searched = catch_unwind(AssertUnwindSafe(|| search(&mut found)));
+    let scanned = catch_unwind(AssertUnwindSafe(|| scan(&mut problems)));
     READING.set(None);
-    match searched {
+    match scanned {
         Ok(Ok(())) => {}
-        Ok(Err(FileError::Redb(error))) => found.push(format!("failed to read the file: {error}")),
-        Ok(Err(FileError::Invalid(what))) => found.push(what),
-        Err(_) => found.push("the file's pages are corrupt".to_owned()),
+        Ok(Err(FileError::Redb(error))) => {
+            problems.push(format!("failed to read the file: {error}"))
+        }
+        Ok(Err(FileError::Invalid(what))) => problems.push(what),
+        Err(_) => problems.push("the file's pages are corrupt".to_owned()),
     }
     let file = files.display_path(name);
-    findings.extend(found.into_iter().map(|what| Finding { file: file.clone(), what }));
+    findings.extend(problems.into_iter().map(|what| Finding { file: file.clone(), what }));
 }
 
 fn open_state(
@@ -190,9 +190,9 @@ fn open_state(
     Ok(builder.create_with_backend(overlay)?)
 }
 
-fn add_finding(found: &mut Vec<String>, what: String) -> Result<(), FileError> {
-    found.push(what);
-    if found.len() < FINDINGS_MAX {
+fn add_finding(problems: &mut Vec<String>, problem: String) -> Result<(), FileError> {
+    problems.push(problem);
+    if problems.len() < FINDINGS_MAX {
         return Ok(());
     }
     Err(FileError::Invalid("too many errors; the rest of the file was not checked".to_owned()))
@@ -201,12 +201,12 @@ fn add_finding(found: &mut Vec<String>, what: String) -> Result<(), FileError> {
 fn scan_log(
     file: &dyn StorageBackend,
     log: &mut LogReport,
-    found: &mut Vec<String>,
+    problems: &mut Vec<String>,
     digest: &mut Digest,
 ) -> Result<(), FileError> {
     let head = replay::read_head(file)?;
     log.identity = Some(head.identity);
-    let read = replay::read(file, &head, &mut |what| add_finding(found, what))?;
+    let read = replay::read(file, &head, &mut |problem| add_finding(problems, problem))?;
     (log.vote, log.purged) = (read.vote, read.purged);
     digest.identity(head.identity);
     digest.text(&format!("{:?}", read.vote));
@@ -219,8 +219,8 @@ fn scan_log(
             digest.bytes(&row);
             Ok::<_, FileError>(())
         })?;
-        if let Err(what) = count(log, entry) {
-            add_finding(found, what.to_string())?;
+        if let Err(problem) = count(log, entry) {
+            add_finding(problems, problem.to_string())?;
         }
     }
     Ok(())
@@ -244,7 +244,7 @@ fn scan_state(
     database: &Database,
     state: &mut StateReport,
     thoroughness: Thoroughness,
-    found: &mut Vec<String>,
+    problems: &mut Vec<String>,
     digest: &mut Digest,
 ) -> Result<(), FileError> {
     let txn = database.begin_read()?;
@@ -267,10 +267,10 @@ fn scan_state(
         digest.bytes(stored.value());
         match check_record(key.value(), stored.value()) {
             Ok(row) => state.found.add(row.table as u8, row.checksum, row.value.len()),
-            Err(what) => add_finding(found, what.to_string())?,
+            Err(problem) => add_finding(problems, problem.to_string())?,
         }
     }
-    if found.is_empty() {
+    if problems.is_empty() {
         check_totals(&state.head.totals, &state.found)?;
     }
     Ok(())

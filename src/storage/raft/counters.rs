@@ -102,24 +102,20 @@ counters! {
 pub struct Count(AtomicU64);
 
 impl Count {
-    /// Increases a counter.
     pub fn add(&self, amount: u64) {
         self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// Sets a gauge.
     pub fn set(&self, value: u64) {
         self.0.store(value, Ordering::Relaxed);
     }
 
-    /// The current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
 impl Counters {
-    /// Records the duration of one fsync.
     pub fn record_fsync(&self, micros: u64) {
         let bucket = FSYNC_BOUNDS_US.iter().position(|bound| micros <= *bound);
         self.fsync[bucket.unwrap_or(FSYNC_BOUNDS_US.len())].add(1);

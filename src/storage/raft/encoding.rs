@@ -123,7 +123,7 @@ pub fn first_key(index: u64) -> u64 {
 }
 
 /// The index of the entry that a row belongs to.
-pub fn index_of(key: u64) -> u64 {
+pub fn entry_index(key: u64) -> u64 {
     key >> PART_BITS
 }
 
@@ -168,9 +168,6 @@ impl StoredEntry {
 
     /// Writes the entry as rows. For each row, calls `row` with its key, its length, and a function
     /// that fills the buffer `row` provides.
-    ///
-    /// # Errors
-    /// The error that `row` returns.
     pub fn write<E>(
         &self,
         mut row: impl FnMut(u64, usize, &mut dyn FnMut(&mut [u8])) -> Result<(), E>,
@@ -245,7 +242,6 @@ impl StoredEntry {
         crc32c::crc32c_append(crc32c::crc32c(&head), &self.body)
     }
 
-    /// Its term and index.
     pub fn id(&self) -> LogId {
         log_id(self.term, self.index)
     }
@@ -282,10 +278,10 @@ impl EntryAssembler {
     /// # Errors
     /// Parts are missing or surplus, or the checksum is wrong. Later entries can still be read.
     pub fn push_row(&mut self, key: u64, part: &[u8]) -> Result<Option<StoredEntry>, DecodeError> {
-        let index = index_of(key);
+        let index = entry_index(key);
         let begins = self.bytes.is_empty();
         if key != if begins { first_key(index) } else { self.next } {
-            let incomplete = if begins { index } else { index_of(self.next) };
+            let incomplete = if begins { index } else { entry_index(self.next) };
             self.bytes.clear();
             if !begins && key == first_key(index) {
                 // The error is about the entry before; this row begins the next one.
@@ -313,13 +309,10 @@ impl EntryAssembler {
     /// The index of an incomplete entry, if there is one.
     pub fn pending(&self) -> Option<u64> {
         // `next` is a key of the same entry.
-        (!self.bytes.is_empty()).then(|| index_of(self.next))
+        (!self.bytes.is_empty()).then(|| entry_index(self.next))
     }
 
     /// Checks that no entry is incomplete.
-    ///
-    /// # Errors
-    /// An entry is incomplete.
     pub fn finish(&self) -> Result<(), DecodeError> {
         match self.pending() {
             None => Ok(()),
@@ -337,9 +330,6 @@ pub fn seal(key: &str, value: &[u8]) -> Vec<u8> {
 }
 
 /// Checks and removes the checksum.
-///
-/// # Errors
-/// The checksum is wrong.
 pub fn unseal(key: &str, mut sealed: &[u8]) -> Result<Bytes, DecodeError> {
     let checksum =
         sealed.try_get_u32_le().map_err(|_| DecodeError::RecordTruncated(key.to_owned()))?;
@@ -363,10 +353,6 @@ pub fn put_vote(vote: &Vote) -> Vec<u8> {
     bytes
 }
 
-/// Decodes a vote.
-///
-/// # Errors
-/// The bytes are not a vote.
 pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     let truncated = |_| DecodeError::Truncated("vote");
     let term = bytes.try_get_u64_le().map_err(truncated)?;
@@ -376,7 +362,6 @@ pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     Ok(Vote::from_leader_id(leader_id_std::LeaderId { term, voted_for: node }, committed))
 }
 
-/// Encodes an optional log id.
 pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
     into.put_u8(u8::from(id.is_some()));
     if let Some(id) = id {
@@ -385,10 +370,6 @@ pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
     }
 }
 
-/// Decodes an optional log id.
-///
-/// # Errors
-/// The input is truncated.
 pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
     let truncated = |_| DecodeError::Truncated("log id");
     if bytes.try_get_u8().map_err(truncated)? == 0 {
@@ -419,8 +400,6 @@ pub fn put_membership(membership: &Membership) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes the members.
-///
 /// # Errors
 /// The input is truncated, or a voter has no address.
 pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
@@ -459,10 +438,6 @@ pub fn put_stored_membership(membership: &StoredMembership) -> Vec<u8> {
     bytes
 }
 
-/// Decodes the members and the log entry that set them.
-///
-/// # Errors
-/// As [`take_membership`].
 pub fn take_stored_membership(mut bytes: Bytes) -> Result<StoredMembership, DecodeError> {
     let id = take_log_id(&mut bytes)?;
     Ok(StoredMembership::new(id, take_membership(&mut bytes)?))
@@ -495,14 +470,12 @@ pub struct Total {
 }
 
 impl Totals {
-    /// Adds a record.
     pub fn add(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count += 1;
         total.digest = total.digest.wrapping_add(mix(checksum, value_bytes));
     }
 
-    /// Removes a record.
     pub fn remove(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count = total.count.wrapping_sub(1);
@@ -524,7 +497,6 @@ impl Totals {
         self.0.values().fold(0, |sum, total| sum.saturating_add(total.count))
     }
 
-    /// Encodes the totals.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.0.len() * 17);
         for (table, total) in &self.0 {
@@ -535,10 +507,6 @@ impl Totals {
         bytes
     }
 
-    /// Decodes the totals.
-    ///
-    /// # Errors
-    /// The input is truncated.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let truncated = |_| DecodeError::Truncated("table summary");
         let mut totals = BTreeMap::new();

@@ -21,9 +21,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Random bytes from the operating system.
-///
-/// # Errors
-/// `/dev/urandom` cannot be read.
 pub fn random<const BYTES: usize>() -> io::Result<[u8; BYTES]> {
     let mut bytes = [0; BYTES];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
@@ -35,9 +32,6 @@ pub fn random<const BYTES: usize>() -> io::Result<[u8; BYTES]> {
 /// After a failed fsync Linux marks the affected pages as clean: reads return them from memory, and
 /// no later fsync writes them. Data that depends on them would be lost with the next power cut.
 /// `O_DIRECT` would not help: btrfs still reads from the page cache.
-///
-/// # Errors
-/// Disk errors.
 pub fn sync_and_drop_cache(
     files: &dyn Files,
     name: &str,
@@ -50,47 +44,23 @@ pub fn sync_and_drop_cache(
 /// A directory that holds the files of one node. Used only on the storage threads, where calls may
 /// block.
 pub trait Files: fmt::Debug + Send + Sync {
-    /// Whether the file exists.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     fn exists(&self, name: &str) -> io::Result<bool>;
 
-    /// Opens an existing file.
-    ///
-    /// # Errors
-    /// The file does not exist or may not be opened.
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
 
     /// Drops the system's cached pages of a file, except those not yet synced. Later reads come
     /// from the disk.
-    ///
-    /// # Errors
-    /// The file does not exist.
     fn drop_cache(&self, name: &str) -> io::Result<()>;
 
     /// Creates an empty file, replacing one of the same name.
-    ///
-    /// # Errors
-    /// The file cannot be created.
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
 
     /// Renames a finished file, atomically and durably.
-    ///
-    /// # Errors
-    /// The directory cannot be changed or synced.
     fn publish(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a file.
-    ///
-    /// # Errors
-    /// The directory cannot be changed or synced.
     fn remove(&self, name: &str) -> io::Result<()>;
 
     /// Bytes that this user may still write here.
-    ///
-    /// # Errors
-    /// The file system does not report it.
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// The file's path as shown to an operator.
@@ -111,9 +81,6 @@ impl Directory {
 
     /// Creates the directory if it is missing. Syncs it, so that the names in it are durable,
     /// including those that a killed process left.
-    ///
-    /// # Errors
-    /// The directory cannot be created or synced.
     pub fn new(path: &Path) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
         File::open(path)?.sync_all()?;
@@ -128,7 +95,6 @@ impl Directory {
         Self { path: path.to_owned(), is_read_only: true }
     }
 
-    /// The same directory, writable.
     pub fn into_writable(self) -> Self {
         Self { is_read_only: false, ..self }
     }
@@ -181,7 +147,6 @@ impl Files for Directory {
 pub struct ReadOnlyDirectory(Arc<dyn Files>);
 
 impl ReadOnlyDirectory {
-    /// Wraps existing files, which are only read.
     pub fn new(files: Arc<dyn Files>) -> Self {
         Self(files)
     }

@@ -6,7 +6,7 @@
 
 use super::counters::Counters;
 use super::encoding::Totals;
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::files::Files;
 use super::group::fresh_identity;
 use super::store::redb_file::Identity;

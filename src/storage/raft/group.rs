@@ -23,7 +23,7 @@ pub use queue::ProposeError;
 pub use status::{Role, State, Status};
 
 use super::counters::Counters;
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::files::random;
 use super::limits::{MEMBER_RETRY, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
 use super::log::Log;
@@ -52,7 +52,6 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The group's configuration.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Address at which other members reach this one.
@@ -89,7 +88,7 @@ pub enum InitMode {
     Forming(Identity),
     /// A node that waits to be added to an existing cluster.
     Joining(Identity),
-    /// Nothing: the files exist. If the log is empty, the markers decide.
+    /// The files already exist. If the log is empty, the markers decide.
     Existing,
 }
 
@@ -185,7 +184,7 @@ impl<M: Machine> Group<M> {
         let identity = opened.identity;
         let may_create = opened.purged.is_none();
         let state = machine::open(store, &mut machine, identity, may_create).await?;
-        let machine::Opened { identity: owner, head, is_loaded: is_read } = state;
+        let machine::Opened { identity: owner, head, is_loaded } = state;
         if owner != identity {
             return Err(StoreError::Corrupt(format!(
                 "log.wal belongs to node {:016x}, but state.redb to node {:016x}; restore both \
@@ -194,7 +193,7 @@ impl<M: Machine> Group<M> {
             )));
         }
         check_continuity(&opened, head.applied)?;
-        if is_read {
+        if is_loaded {
             machine::finish(&mut machine);
         } else {
             machine::load(store, &mut machine).await?;
@@ -265,9 +264,6 @@ impl<M: Machine> Group<M> {
     }
 
     /// Proposes a command and waits for its result.
-    ///
-    /// # Errors
-    /// Why the command was not applied, or may not have been.
     pub async fn put(&self, command: Bytes) -> Result<M::Output, ProposeError> {
         let (done, outcome) = super::runtime::once();
         self.propose(command, move |result| {
@@ -303,15 +299,11 @@ impl<M: Machine> Group<M> {
 
     /// Whether the log has voters other than this node. Without them, this node may not have
     /// applied that membership yet.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn has_others(&self) -> Result<bool, StoreError> {
         let entries = self.0.log.entries_after(self.0.applied.last()).await?;
         Ok(!self.0.is_alone_after(&entries))
     }
 
-    /// The state of the group and its disk.
     pub fn status(&self) -> Status {
         self.0.status()
     }
@@ -322,9 +314,6 @@ impl<M: Machine> Group<M> {
     }
 
     /// Writes a checkpoint of everything applied so far and waits for it.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn checkpoint(&self) -> Result<(), StoreError> {
         self.0.applied.checkpoint_now().await
     }
@@ -341,11 +330,12 @@ impl<M: Machine> Group<M> {
             self.checkpoint().await?;
         }
         let snapshot = self.0.applied.open_snapshot().await?;
-        let nothing = || StoreError::Rejected("this node has not applied any log entry".to_owned());
-        let last = snapshot.meta.last_log_id.ok_or_else(nothing)?;
-        let SnapshotStream { totals, chunks: pieces } = snapshot.snapshot;
+        let not_applied =
+            || StoreError::Rejected("this node has not applied any log entry".to_owned());
+        let last = snapshot.meta.last_log_id.ok_or_else(not_applied)?;
+        let SnapshotStream { totals, chunks } = snapshot.snapshot;
         let totals = totals.unwrap_or_default();
-        Ok(StateCopy { term: term_of(&last), index: last.index(), totals, chunks: pieces })
+        Ok(StateCopy { term: term_of(&last), index: last.index(), totals, chunks })
     }
 
     /// Stops the group: completes pending commands, transfers leadership, writes a checkpoint and
@@ -363,11 +353,11 @@ impl<M: Machine> Group<M> {
         let Some((raft, upto)) = raft.zip(self.0.applied.checkpointed().index()) else { return };
         let triggered = raft.trigger().snapshot().await;
         let wait = raft.wait(None);
-        let known = wait.metrics(
+        let reported = wait.metrics(
             |metrics| metrics.snapshot.index() >= Some(upto) || metrics.running_state.is_err(),
             "checkpoint completed",
         );
-        if triggered.is_ok() && known.await.is_ok() {
+        if triggered.is_ok() && reported.await.is_ok() {
             let _ = raft.trigger().purge_log(upto).await;
         }
     }
@@ -391,9 +381,6 @@ fn begin(settings: &Settings) -> std::io::Result<Identity> {
 }
 
 /// Random ids of a new node and a new group.
-///
-/// # Errors
-/// The system has no random numbers.
 pub fn fresh_identity() -> std::io::Result<Identity> {
     let bytes: [u8; 24] = random()?;
     let (node, cluster) = bytes.split_at(8);
@@ -404,7 +391,7 @@ pub fn fresh_identity() -> std::io::Result<Identity> {
 
 /// Checks that the log continues where the checkpoint ends.
 fn check_continuity(
-    opened: &super::store::log_file::Opened,
+    opened: &super::store::log_file::OpenedLog,
     applied: Option<LogId>,
 ) -> Result<(), StoreError> {
     let applied_index = applied.index();
@@ -544,13 +531,13 @@ impl<M: Machine> Inner<M> {
             State::Ok if old != State::Starting => {
                 tracing::info!(target: "nacre::raft::group", "writes are accepted again")
             }
-            State::ReadOnly(why) => {
-                tracing::error!(target: "nacre::raft::group", reason = %why, "writes are rejected")
+            State::ReadOnly(cause) => {
+                tracing::error!(target: "nacre::raft::group", reason = %cause, "writes are rejected")
             }
-            State::Latched(why) => {
+            State::Latched(cause) => {
                 tracing::error!(
                     target: "nacre::raft::group",
-                    reason = %why,
+                    reason = %cause,
                     "writes are rejected until a restart"
                 )
             }

@@ -32,13 +32,13 @@ pub const APPLY_SLICE: usize = 64;
 /// Commands applied during a replay before the result is published and replies are sent.
 pub const PUBLISH_COMMANDS_MAX: usize = 1_024;
 
-/// A checkpoint is written after this many commands,
+/// A checkpoint is written after this many commands.
 pub const CHECKPOINT_COMMANDS: u64 = 4_096;
 
-/// or when their records have this many bytes,
+/// A checkpoint is also written when the pending records have this many bytes.
 pub const CHECKPOINT_BYTES: usize = 8 << 20;
 
-/// or after this time, if anything has changed.
+/// A checkpoint is also written after this time, if anything has changed.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Bytes of records that may wait for the next checkpoint while one is being written. Beyond it

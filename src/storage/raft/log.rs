@@ -6,7 +6,7 @@
 //! because one thread runs the jobs one after the other.
 
 use super::encoding::StoredEntry;
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::limits::LOG_CACHE_BYTES;
 use super::store::{Store, log_file};
 use super::types::{Entry, LogId, Payload, Types, Vote};
@@ -103,7 +103,7 @@ impl Log {
     /// An entry was written by a newer version.
     pub fn new(
         store: Rc<Store>,
-        opened: log_file::Opened,
+        opened: log_file::OpenedLog,
         applied: Option<LogId>,
     ) -> Result<Self, StoreError> {
         let log =
@@ -113,12 +113,9 @@ impl Log {
     }
 
     /// Replaces the contents after the file was reopened. Stop openraft first.
-    ///
-    /// # Errors
-    /// As [`new`](Self::new).
     pub fn reload(
         &self,
-        opened: log_file::Opened,
+        opened: log_file::OpenedLog,
         applied: Option<LogId>,
     ) -> Result<(), StoreError> {
         let mut state = State {
@@ -289,9 +286,9 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let (kept, _pending) = (*vote, self.begin_write());
-        self.0.store.log(move |file| file.save_vote(&kept)).await?;
-        self.0.state.borrow_mut().vote = Some(kept);
+        let (vote_copy, _pending) = (*vote, self.begin_write());
+        self.0.store.log(move |file| file.save_vote(&vote_copy)).await?;
+        self.0.state.borrow_mut().vote = Some(vote_copy);
         Ok(())
     }
 
@@ -344,9 +341,9 @@ impl RaftLogStorage<Types> for Log {
                 let index = state.recent.pop_front().map_or(0, |entry| entry.log_id.index());
                 state.recent_bytes -= state.size_of(index);
             }
-            let gone = (upto.index() + 1).saturating_sub(state.first) as usize;
-            let gone = gone.min(state.sizes.len());
-            state.sizes.drain(..gone);
+            let purged_count = (upto.index() + 1).saturating_sub(state.first) as usize;
+            let purged_count = purged_count.min(state.sizes.len());
+            state.sizes.drain(..purged_count);
             state.first = upto.index() + 1;
             state.purged = Some(upto);
             let beyond = state.last < Some(upto);

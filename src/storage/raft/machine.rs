@@ -1,25 +1,24 @@
 //! The replicated state: entries are applied to memory in log order, and the changed records are
 //! written to disk in checkpoints.
 
-mod awaited;
 mod checkpoint;
 mod digests;
-mod installed;
+mod loader;
+mod outputs;
 
-pub use awaited::OutputGuard;
-pub use installed::{Opened, finish, load, open};
+pub use loader::{Opened, finish, load, open};
+pub use outputs::OutputGuard;
 
 use super::encoding::unpack;
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::limits::{
     APPLY_SLICE, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, PUBLISH_COMMANDS_MAX,
 };
 use super::log::Log;
-use super::runtime::{LocalGuard, LocalMutex, Sleepers};
+use super::runtime::{LocalGuard, LocalMutex, WakerSet};
 use super::snapshot::SnapshotStream;
 use super::store::{StateFile, Store};
 use super::types::{Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
-use awaited::RecentOutputs;
 use bytes::Bytes;
 use checkpoint::PendingRecords;
 use digests::Digests;
@@ -31,6 +30,7 @@ use openraft::OptionalSend;
 use openraft::async_runtime::Mutex;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
+use outputs::RecentOutputs;
 use std::cell::{Cell, RefCell};
 use std::fmt::{Debug, Display};
 use std::io;
@@ -69,8 +69,6 @@ pub trait Machine: 'static {
         false
     }
 
-    /// # Errors
-    /// As [`Machine::load`].
     fn preload(&mut self, _record: Record) -> Result<(), MachineError> {
         Ok(())
     }
@@ -109,12 +107,12 @@ pub struct Applied<M: Machine> {
     pub(super) digests: Digests,
     /// The highest cluster version that this node agrees to.
     pub(super) max_version: Cell<u16>,
-    awaited: Rc<RecentOutputs<M::Output>>,
+    outputs: Rc<RecentOutputs<M::Output>>,
     /// The last entry that the durable checkpoint contains.
     checkpointed: Cell<Option<LogId>>,
     /// A checkpoint is being written or a snapshot installed.
     writing: Cell<bool>,
-    written: RefCell<Sleepers>,
+    checkpoint_waiters: RefCell<WakerSet>,
     /// Called after each checkpoint that `checkpoint_or_wait` started.
     on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
     /// Held while entries are applied or a snapshot is installed. Holds the number of the newest
@@ -124,9 +122,6 @@ pub struct Applied<M: Machine> {
 
 impl<M: Machine> Applied<M> {
     /// Call it after the machine was loaded from the checkpoint that ends at `checkpointed`.
-    ///
-    /// # Errors
-    /// The limit of open files.
     pub fn new(
         store: Rc<Store>,
         log: Log,
@@ -147,10 +142,10 @@ impl<M: Machine> Applied<M> {
             partial: RefCell::default(),
             digests: Digests::default(),
             max_version: Cell::new(version::INITIAL),
-            awaited,
+            outputs: awaited,
             checkpointed: Cell::new(checkpointed),
             writing: Cell::new(false),
-            written: RefCell::default(),
+            checkpoint_waiters: RefCell::default(),
             on_checkpoint: RefCell::default(),
             apply_lock: LocalMutex::new(0),
         }))
@@ -175,7 +170,6 @@ impl<M: Machine> Applied<M> {
         self.checkpointed.set(checkpointed);
     }
 
-    /// The last entry that was applied.
     pub fn last(&self) -> Option<LogId> {
         self.last.get()
     }
@@ -185,22 +179,20 @@ impl<M: Machine> Applied<M> {
         self.membership.borrow().clone()
     }
 
-    /// The last entry in the durable checkpoint.
     pub fn checkpointed(&self) -> Option<LogId> {
         self.checkpointed.get()
     }
 
     /// Retains the outputs of applied entries until the returned guard is dropped.
     pub fn retain_outputs(&self) -> OutputGuard<M::Output> {
-        OutputGuard::new(&self.awaited)
+        OutputGuard::new(&self.outputs)
     }
 
     /// Waits until readers see the entry with this index.
     pub async fn visible(&self, index: u64) {
-        self.awaited.visible(index).await;
+        self.outputs.visible(index).await;
     }
 
-    /// Calls `inspect` with the machine.
     pub fn with<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
         inspect(&mut self.machine.borrow_mut())
     }
@@ -221,19 +213,19 @@ impl<M: Machine> Applied<M> {
         keys: Vec<Bytes>,
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
     ) -> Result<Vec<T>, StoreError> {
-        let waiting: Vec<Option<Option<Bytes>>> = {
-            let (partial, waiting) = (self.partial.borrow(), self.pending.borrow());
+        let pending: Vec<Option<Option<Bytes>>> = {
+            let (partial, pending) = (self.partial.borrow(), self.pending.borrow());
             let newest = |key: &Bytes| {
-                let found = partial.iter().rfind(|it| it.table == table && it.key == key);
-                found.map(|record| record.value.clone()).or_else(|| waiting.get(table, key))
+                let latest = partial.iter().rfind(|it| it.table == table && it.key == key);
+                latest.map(|record| record.value.clone()).or_else(|| pending.get(table, key))
             };
             keys.iter().map(newest).collect()
         };
         // A checkpoint that is being written is complete when the thread starts this job.
         let job = move |file: &mut StateFile| {
             let mut all = Vec::with_capacity(keys.len());
-            for (at, waiting) in waiting.iter().enumerate() {
-                match waiting {
+            for (at, pending) in pending.iter().enumerate() {
+                match pending {
                     Some(value) => {
                         let record = read(at, value.as_deref());
                         all.push(record.map_err(|error| StoreError::Rejected(error.to_string()))?);
@@ -291,13 +283,13 @@ impl<M: Machine> Applied<M> {
         let counters = &self.store.shared.counters;
         counters.commands.add(commands.len() as u64);
         counters.command_bytes.add(commands.iter().map(|c| c.len() as u64).sum());
-        let mut waiting = self.pending.borrow_mut();
-        waiting.add(&mut self.partial.take());
-        waiting.commands += commands.len() as u64;
+        let mut pending = self.pending.borrow_mut();
+        pending.add(&mut self.partial.take());
+        pending.commands += commands.len() as u64;
     }
 
     async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], needs_reply: bool) -> Reply {
-        let is_awaited = self.awaited.has_waiters();
+        let is_awaited = self.outputs.has_waiters();
         let mut outputs = (needs_reply || is_awaited).then(Vec::new);
         match &entry.payload {
             Payload::Blank => {}
@@ -312,7 +304,7 @@ impl<M: Machine> Applied<M> {
         self.last.set(Some(entry.log_id));
         self.store.shared.counters.entries.add(1);
         if is_awaited && let Some(outputs) = &outputs {
-            self.awaited.push(entry.log_id, outputs.clone());
+            self.outputs.push(entry.log_id, outputs.clone());
         }
         Reply(outputs.map(|outputs| Box::new(outputs) as _))
     }
@@ -323,7 +315,7 @@ impl<M: Machine> Applied<M> {
         for (responder, reply) in replies.drain(..) {
             responder.send(reply);
         }
-        self.awaited.settled(self.last.get());
+        self.outputs.settled(self.last.get());
         if let Some(last) = self.last.get() {
             self.log.applied(last.index());
         }
@@ -339,9 +331,9 @@ pub struct Applier<M: Machine> {
 impl<M: Machine> Applier<M> {
     /// Locks the state for changes. Fails if a newer applier exists.
     async fn lock(&self) -> io::Result<LocalGuard<'_, u64>> {
-        let turn = self.applied.apply_lock.lock().await;
-        if *turn == self.generation {
-            Ok(turn)
+        let guard = self.applied.apply_lock.lock().await;
+        if *guard == self.generation {
+            Ok(guard)
         } else {
             Err(io::Error::other("the store was reopened"))
         }
@@ -391,8 +383,8 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         Ok(())
     }
 
-    /// Not forced if [`trim`](super::group) asked for it; then the last checkpoint is used as it
-    /// is.
+    /// `force` is false if [`trim`](super::group) requested the snapshot; then the last checkpoint
+    /// is used as it is.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder<M>> {
         Some(CheckpointBuilder { applied: self.applied.clone(), fresh: force })
     }

@@ -28,18 +28,12 @@ impl Marker {
     }
 
     /// Creates the file. It is durable when this returns.
-    ///
-    /// # Errors
-    /// The file cannot be created.
     pub fn set(self, dir: &Path) -> io::Result<()> {
         File::create(dir.join(self.name()))?.sync_all()?;
         File::open(dir)?.sync_all()
     }
 
     /// Removes the file if it exists. The removal is durable when this returns.
-    ///
-    /// # Errors
-    /// The file cannot be removed.
     pub fn clear(self, dir: &Path) -> io::Result<()> {
         if self.is_set(dir) {
             fs::remove_file(dir.join(self.name()))?;

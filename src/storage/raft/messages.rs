@@ -74,7 +74,6 @@ pub enum Request {
     },
 }
 
-/// A response to a [`Request`].
 #[derive(Debug)]
 pub enum Response {
     Appended(AppendEntriesResponse<Types>),
@@ -85,7 +84,6 @@ pub enum Response {
     MaxVersion(u16),
     /// `None`: the member has no digest for that entry.
     StateDigest(Option<Totals>),
-    /// Done; there is nothing to return.
     Done,
     /// The commands were written as this entry, and it is committed.
     Written(LogId),
@@ -127,9 +125,9 @@ impl Request {
                 bytes.put_u8(21);
                 bytes.put_u64_le(*index);
             }
-            Self::SnapshotChunk(piece) => {
+            Self::SnapshotChunk(chunk) => {
                 bytes.put_u8(5);
-                bytes.put_slice(piece);
+                bytes.put_slice(chunk);
             }
             Self::SnapshotEnd => bytes.put_u8(6),
             Self::Propose(batch) => {
@@ -192,7 +190,8 @@ impl Request {
                 Self::Join { address: text(&bytes)?, was_member }
             }
             9 => {
-                let replaces = Some(text(&take_block(&mut bytes)?)?).filter(|of| !of.is_empty());
+                let replaces =
+                    Some(text(&take_block(&mut bytes)?)?).filter(|address| !address.is_empty());
                 Self::Invite { address: text(&bytes)?, replaces }
             }
             10 => Self::Remove { address: text(&bytes)? },
@@ -256,13 +255,13 @@ impl Response {
                 bytes.put_u8(6);
                 bytes.put_u64_le(leader.unwrap_or(0));
             }
-            Self::Rejected(why) => {
+            Self::Rejected(reason) => {
                 bytes.put_u8(7);
-                put_propose_error(&mut bytes, why);
+                put_propose_error(&mut bytes, reason);
             }
-            Self::Failed(why) => {
+            Self::Failed(reason) => {
                 bytes.put_u8(8);
-                bytes.put_slice(why.as_bytes());
+                bytes.put_slice(reason.as_bytes());
             }
             Self::Removed(membership) => {
                 bytes.put_u8(9);
@@ -400,18 +399,18 @@ fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })
 }
 
-fn put_propose_error(into: &mut Vec<u8>, why: &ProposeError) {
-    let (kind, text) = match why {
+fn put_propose_error(into: &mut Vec<u8>, cause: &ProposeError) {
+    let (kind, text) = match cause {
         ProposeError::Full => (1, ""),
         ProposeError::TooLarge(bytes) => {
             into.put_u8(2);
             return into.put_u64_le(*bytes as u64);
         }
-        ProposeError::ReadOnly(why) => (3, &**why),
-        ProposeError::Latched(why) => (4, &**why),
+        ProposeError::ReadOnly(cause) => (3, &**cause),
+        ProposeError::Latched(cause) => (4, &**cause),
         ProposeError::Starting => (5, ""),
         ProposeError::NoLeader(_) => (6, ""),
-        ProposeError::Interrupted(why) => (7, &**why),
+        ProposeError::Interrupted(cause) => (7, &**cause),
         ProposeError::Stopped => (8, ""),
     };
     into.put_u8(kind);

@@ -27,7 +27,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// The future result of a call.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
 
 /// Which connection to a member carries a request. Heartbeats never wait behind snapshots.
@@ -52,8 +51,8 @@ pub enum CallError {
 
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::NotSent(why) | Self::NoResponse(why)) = self;
-        f.write_str(why)
+        let (Self::NotSent(reason) | Self::NoResponse(reason)) = self;
+        f.write_str(reason)
     }
 }
 
@@ -89,8 +88,8 @@ impl Transport for Isolated {
     }
 }
 
-/// Where members were found. A member may have moved since its address was recorded, and openraft
-/// keeps using the address that a replication stream was created with.
+/// The current addresses of members. A member may have moved since its address was recorded, and
+/// openraft keeps using the address that a replication stream was created with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routes {
     pub addresses: BTreeMap<u64, String>,
@@ -106,7 +105,7 @@ struct Shared {
     transport: Rc<dyn Transport>,
     routes: RefCell<Routes>,
     /// When each member last accepted this node as its leader or candidate.
-    responses: RefCell<BTreeMap<u64, Instant>>,
+    last_responses: RefCell<BTreeMap<u64, Instant>>,
 }
 
 /// Another member.
@@ -128,7 +127,7 @@ impl RaftNetworkFactory<Types> for Peers {
 impl Peers {
     pub fn new(transport: Rc<dyn Transport>) -> Self {
         let (routes, responses) = Default::default();
-        Self(Rc::new(Shared { transport, routes, responses }))
+        Self(Rc::new(Shared { transport, routes, last_responses: responses }))
     }
 
     pub fn member(&self, node: u64, address: &str) -> Peer {
@@ -149,7 +148,7 @@ impl Peers {
     }
 
     pub fn last_response(&self, node: u64) -> Option<Instant> {
-        self.0.responses.borrow().get(&node).copied()
+        self.0.last_responses.borrow().get(&node).copied()
     }
 }
 
@@ -192,7 +191,7 @@ impl Peer {
             _ => false,
         };
         if is_accepted {
-            self.peers.0.responses.borrow_mut().insert(node, now());
+            self.peers.0.last_responses.borrow_mut().insert(node, now());
         }
         Ok(response)
     }
@@ -219,7 +218,7 @@ impl Peer {
         match self.call(PeerChannel::Control, &request, option.hard_ttl()).await {
             Ok(Response::Voted(response)) => Ok(response),
             Ok(other) => Err(self.unexpected(&other)),
-            Err(error) => Err(failed(&error)),
+            Err(error) => Err(to_rpc_error(&error)),
         }
     }
 
@@ -236,21 +235,23 @@ impl Peer {
         snapshot: SnapshotOf<Types, SnapshotStream>,
         timeout: Duration,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let lost = |error: &CallError| {
+        let unreachable = |error: &CallError| {
             StreamingError::Unreachable(Unreachable::from_string(error.to_string()))
         };
         let SnapshotStream { totals, mut chunks } = snapshot.snapshot;
         let begin = Request::SnapshotBegin { vote, meta: snapshot.meta, totals };
         let mut response =
-            self.call(PeerChannel::Bulk, &begin, timeout).await.map_err(|e| lost(&e))?;
+            self.call(PeerChannel::Bulk, &begin, timeout).await.map_err(|e| unreachable(&e))?;
         while let Response::Done = response {
-            let chunk = chunks.next().await.map_err(|fault| {
-                StreamingError::Unreachable(Unreachable::from_string(fault.message()))
+            let chunk = chunks.next().await.map_err(|store_error| {
+                StreamingError::Unreachable(Unreachable::from_string(store_error.message()))
             })?;
             let timeout = timeout + rpc_timeout(chunk.as_ref().map_or(0, Bytes::len));
             let request = chunk.map_or(Request::SnapshotEnd, Request::SnapshotChunk);
-            response =
-                self.call(PeerChannel::Bulk, &request, timeout).await.map_err(|e| lost(&e))?;
+            response = self
+                .call(PeerChannel::Bulk, &request, timeout)
+                .await
+                .map_err(|e| unreachable(&e))?;
         }
         match response {
             Response::Snapshot(vote) => Ok(SnapshotResponse::new(vote)),
@@ -264,10 +265,10 @@ impl Peer {
 }
 
 /// openraft waits before it retries a member that is unreachable.
-fn failed(error: &CallError) -> RPCError<Types> {
+fn to_rpc_error(error: &CallError) -> RPCError<Types> {
     match error {
-        CallError::NotSent(why) => RPCError::Unreachable(Unreachable::from_string(why)),
-        CallError::NoResponse(why) => RPCError::Network(NetworkError::from_string(why)),
+        CallError::NotSent(reason) => RPCError::Unreachable(Unreachable::from_string(reason)),
+        CallError::NoResponse(reason) => RPCError::Network(NetworkError::from_string(reason)),
     }
 }
 
@@ -282,7 +283,7 @@ impl RaftNetworkV2<Types> for Peer {
         match self.append(request).await {
             Ok(Response::Appended(response)) => Ok(response),
             Ok(other) => Err(self.unexpected(&other)),
-            Err(error) => Err(failed(&error)),
+            Err(error) => Err(to_rpc_error(&error)),
         }
     }
 
@@ -313,7 +314,7 @@ impl RaftNetworkV2<Types> for Peer {
         {
             Ok(Response::Done) => Ok(Ok(())),
             Ok(other) => Err(self.unexpected(&other)),
-            Err(error) => Err(failed(&error)),
+            Err(error) => Err(to_rpc_error(&error)),
         }
     }
 

@@ -5,17 +5,17 @@
 //! suite.
 
 mod channel;
+mod instant;
 mod lock;
-mod moment;
 mod once;
 mod watch;
 
 pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeak};
+pub use instant::CoreInstant;
 pub use lock::{LocalGuard, LocalMutex};
-pub use moment::CoreInstant;
-pub use nacre_runtime::executor::Sleepers;
+pub use nacre_runtime::executor::WakerSet;
 pub use once::{Once, OnceReceiver, OnceSender, SenderDropped, once};
-pub use watch::{Watched, WatchedReceiver, WatchedSender};
+pub use watch::{LocalWatch, LocalWatchReceiver, LocalWatchSender};
 
 use nacre_runtime::executor;
 use openraft::Instant;
@@ -58,7 +58,7 @@ impl AsyncRuntime for CoreRuntime {
     #[cfg(test)]
     type ThreadLocalRng = rand::rngs::StdRng;
     type Mpsc = Channel;
-    type Watch = Watched;
+    type Watch = LocalWatch;
     type Oneshot = Once;
     type Mutex<T: 'static> = LocalMutex<T>;
 
@@ -123,7 +123,6 @@ impl<T> Future for Spawned<T> {
     }
 }
 
-/// A timer.
 #[derive(Debug)]
 pub struct Sleep(executor::Sleep);
 

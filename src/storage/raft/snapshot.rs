@@ -2,7 +2,7 @@
 //! written, or received from another member.
 
 use super::encoding::Totals;
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::store::Store;
 use super::store::state_file::Cursor;
 use bytes::Bytes;
@@ -16,7 +16,6 @@ pub type ChunkResult = Result<Option<Bytes>, StoreError>;
 
 /// A source of chunks: a local checkpoint, or a network connection.
 pub trait ChunkSource {
-    /// The next chunk; `None` at the end.
     fn next(&mut self) -> Pin<Box<dyn Future<Output = ChunkResult> + '_>>;
 }
 
@@ -38,7 +37,6 @@ pub struct StateCopy {
     /// Term and index of the last entry it contains.
     pub term: u64,
     pub index: u64,
-    /// Totals of the chunks.
     pub totals: Totals,
     pub chunks: Box<dyn ChunkSource>,
 }
@@ -62,10 +60,10 @@ impl CheckpointReader {
             return Ok(None);
         }
         let (reader, cursor) = (self.reader, self.cursor.take());
-        let (piece, cursor) = self.store.state(move |file| file.read_chunk(reader, cursor)).await?;
+        let (chunk, cursor) = self.store.state(move |file| file.read_chunk(reader, cursor)).await?;
         self.ended = cursor.is_none();
         self.cursor = cursor;
-        Ok(Some(piece))
+        Ok(Some(chunk))
     }
 }
 

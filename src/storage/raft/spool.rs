@@ -1,7 +1,7 @@
 //! Buffers an incoming snapshot in a temporary file until it is complete, because an installation
 //! that fails halfway would stop openraft.
 
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::snapshot::{ChunkResult, ChunkSource};
 use crate::at_rest::SmallFileCipher;
 use bytes::Bytes;
@@ -24,16 +24,10 @@ pub struct Spool {
 }
 
 impl Spool {
-    /// # Errors
-    /// The file cannot be created.
     pub fn new(dir: &Path, cipher: SmallFileCipher) -> io::Result<Self> {
         Ok(Self { cipher, file: Some(tempfile::tempfile_in(dir)?) })
     }
 
-    /// Writes a chunk.
-    ///
-    /// # Errors
-    /// The disk is full or has failed.
     pub async fn add(&mut self, chunk: Bytes) -> io::Result<()> {
         let mut file = self.take_file()?;
         let cipher = self.cipher.clone();
@@ -48,9 +42,6 @@ impl Spool {
     }
 
     /// The chunks, in the order in which they were added.
-    ///
-    /// # Errors
-    /// The file cannot be read.
     pub fn read(mut self) -> io::Result<SpoolReader> {
         let mut file = self.take_file()?;
         file.rewind()?;
@@ -62,7 +53,6 @@ impl Spool {
     }
 }
 
-/// Reads the chunks back.
 #[derive(Debug)]
 pub struct SpoolReader {
     file: Option<BufReader<File>>,
@@ -80,15 +70,15 @@ impl SpoolReader {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
                 Err(error) => return Err(error),
             }
-            let mut piece = vec![0; u32::from_le_bytes(length) as usize];
-            file.read_exact(&mut piece)?;
-            Ok(Some((file, cipher.open(NAME, piece)?)))
+            let mut chunk = vec![0; u32::from_le_bytes(length) as usize];
+            file.read_exact(&mut chunk)?;
+            Ok(Some((file, cipher.open(NAME, chunk)?)))
         });
         let rejected =
             |error| StoreError::Rejected(format!("failed to read a received snapshot: {error}"));
-        let Some((file, piece)) = read.await.map_err(rejected)? else { return Ok(None) };
+        let Some((file, chunk)) = read.await.map_err(rejected)? else { return Ok(None) };
         self.file = Some(file);
-        Ok(Some(piece.into()))
+        Ok(Some(chunk.into()))
     }
 }
 

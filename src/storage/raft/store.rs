@@ -18,7 +18,7 @@ pub use log_file::LogFile;
 pub use state_file::StateFile;
 
 use super::counters::Counters;
-use super::fault::StoreError;
+use super::error::StoreError;
 use super::files::{Files, Health};
 use super::limits::STORAGE_JOBS_MAX;
 use super::runtime::{OnceReceiver, once};
@@ -61,8 +61,6 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Starts the threads.
-    ///
     /// # Errors
     /// A thread or the eventfd cannot be created.
     pub fn start(files: Arc<dyn Files>) -> io::Result<Self> {
@@ -71,16 +69,16 @@ impl Disk {
         let (sender, results) = sync_channel(2 * STORAGE_JOBS_MAX);
         let shared =
             StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
-        let answers = Results { sender, core_waker: core_waker.clone() };
-        let log = Thread::start("raft-log", LogFile::new(&shared), answers.clone())?;
-        let state = Thread::start("raft-state", StateFile::new(&shared), answers.clone())?;
-        // If this cannot be read, opening the file will report the error.
+        let result_sender = Results { sender, core_waker: core_waker.clone() };
+        let log = Thread::start("raft-log", LogFile::new(&shared), result_sender.clone())?;
+        let state = Thread::start("raft-state", StateFile::new(&shared), result_sender.clone())?;
+        // If this check fails, opening the file will report the error.
         let has_state = shared.files.exists(state_file::NAME).unwrap_or(false);
         // In a simulation there are no threads that could wait for each other.
         #[cfg(test)]
         let has_state = has_state && !executor::simulated::is_on();
         let early =
-            has_state.then(|| Thread::start("raft-early", EarlyOpen::new(&shared), answers));
+            has_state.then(|| Thread::start("raft-early", EarlyOpen::new(&shared), result_sender));
         Ok(Self { shared, log, state, early: early.transpose()?, results, core_waker })
     }
 
@@ -102,7 +100,7 @@ pub struct Store {
     core_waker: Arc<CoreWaker>,
     woken: Pollable<OwnedFd>,
     in_flight: RefCell<HashMap<u64, Completion>>,
-    next: Cell<u64>,
+    next_ticket: Cell<u64>,
     closed: Cell<bool>,
     /// The first disk error since the files were opened.
     first_error: RefCell<Option<StoreError>>,
@@ -125,7 +123,7 @@ impl Store {
             core_waker,
             woken,
             in_flight: RefCell::default(),
-            next: Cell::new(0),
+            next_ticket: Cell::new(0),
             closed: Cell::new(false),
             first_error: RefCell::default(),
         });
@@ -190,9 +188,6 @@ impl Store {
     }
 
     /// Runs a job on the log thread and waits for its result.
-    ///
-    /// # Errors
-    /// The error of the job.
     pub async fn log<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
@@ -201,9 +196,6 @@ impl Store {
     }
 
     /// Runs a job on the state file's thread and waits for its result.
-    ///
-    /// # Errors
-    /// The error of the job.
     pub async fn state<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut StateFile) -> Result<T, StoreError> + Send + 'static,
@@ -211,15 +203,16 @@ impl Store {
         self.call(&self.state, work).await
     }
 
-    /// Whether the thread exists that reads the checkpoint while it is being opened.
+    /// Whether the [`EarlyOpen`] thread exists, which reads the checkpoint while it is being
+    /// opened.
     pub fn opens_early(&self) -> bool {
         self.early.borrow().is_some()
     }
 
-    /// Runs a job on that thread and waits for its result.
+    /// Runs a job on the [`EarlyOpen`] thread and waits for its result.
     ///
     /// # Errors
-    /// The error of the job, or that the thread has ended.
+    /// The job fails, or the thread has ended.
     pub async fn early<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,
@@ -230,7 +223,8 @@ impl Store {
         self.call(&early, work).await
     }
 
-    /// Closes its file and ends that thread. Call it before anything is written to the file.
+    /// Closes the [`EarlyOpen`] file and ends its thread. Call it before anything is written to the
+    /// file.
     pub async fn end_early(&self) {
         let closed = self.early(|file| {
             file.close();
@@ -275,8 +269,8 @@ impl Store {
         then: impl FnOnce(Result<T, StoreError>) + 'static,
     ) {
         let permit = worker.acquire().await;
-        let ticket = self.next.get();
-        self.next.set(ticket + 1);
+        let ticket = self.next_ticket.get();
+        self.next_ticket.set(ticket + 1);
         let job: Job<F> =
             Box::new(move |file| work(file).map(|done| Box::new(done) as Box<dyn Any + Send>));
         let then: Completion = Box::new(move |result| {

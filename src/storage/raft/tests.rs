@@ -1,13 +1,13 @@
 //! Tests of the Raft group on a simulated disk, with a small test state machine.
 
+mod bit_flips;
 mod cluster;
-mod cuts;
-mod early;
+mod early_open;
 mod faults;
-mod flips;
 mod formats;
 mod from_backup;
-mod life;
+mod lifecycle;
+mod power_cuts;
 mod suite;
 mod toy;
 mod versions;
@@ -36,10 +36,10 @@ fn quietly<T>(work: impl FnOnce() -> T) -> T {
     }
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let before = std::panic::take_hook();
+        let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             if !IS_QUIET.get() {
-                before(panic);
+                previous_hook(panic);
             }
         }));
     });
@@ -83,7 +83,6 @@ fn after_kill(files: &SimFiles) -> SimFiles {
     files.copy()
 }
 
-/// Waits until a condition is true.
 async fn wait_until(mut condition: impl FnMut() -> bool) {
     with_timeout(async {
         while !condition() {

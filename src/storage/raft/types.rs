@@ -43,18 +43,13 @@ pub struct Reply(pub Option<Box<dyn Any>>);
 pub type LogId = openraft::type_config::alias::LogIdOf<Types>;
 /// The leader of a term, or the candidate this node voted for.
 pub type Vote = openraft::type_config::alias::VoteOf<Types>;
-/// One log entry.
 pub type Entry = openraft::type_config::alias::EntryOf<Types>;
-/// The contents of a log entry.
 pub type Payload = openraft::EntryPayload<Batch, u64, BasicNode>;
-/// The members of the group.
 pub type Membership = openraft::Membership<u64, BasicNode>;
 /// The members of the group, and the log entry that set them.
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
-/// A snapshot's metadata.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 
-/// Builds a log id from its stored parts.
 pub fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(openraft::vote::leader_id_std::CommittedLeaderId::new(term), index)
 }

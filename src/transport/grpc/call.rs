@@ -5,7 +5,6 @@ use super::timeout;
 use crate::http2::hpack::{Atoms, Head};
 use crate::upload::Upload;
 
-/// The kind of a method.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// One request, one response.
@@ -15,16 +14,13 @@ pub enum Kind {
     Bidi,
 }
 
-/// A method of the service.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
     /// The ID that the service assigned to the method.
     pub id: u8,
-    /// Unary or streaming.
     pub kind: Kind,
 }
 
-/// The state of a call.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// Completed, or not gRPC: further input is dropped.
@@ -57,9 +53,7 @@ pub struct Call {
     pub started_ms: u32,
     /// The client's timeout, in milliseconds after `started_ms`; 0 means none.
     pub timeout_ms: u32,
-    /// The called method.
     pub method: Method,
-    /// The state of the call.
     pub stage: Stage,
     /// The compression of its messages.
     pub encoding: Encoding,
@@ -78,7 +72,6 @@ impl Call {
 /// A request, classified by its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestKind<'a> {
-    /// A gRPC call.
     Call {
         /// `/service/method`
         path: &'a [u8],
@@ -87,11 +80,9 @@ pub enum RequestKind<'a> {
         /// 0 if there is no timeout.
         timeout_ms: u32,
     },
-    /// A plain HTTP request.
     Plain {
         /// Any method except POST.
         method: &'a [u8],
-        /// Path.
         path: &'a [u8],
     },
     /// A POST that is not gRPC: 415.

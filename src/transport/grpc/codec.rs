@@ -11,7 +11,6 @@ use crate::upload::Upload;
 pub struct Counters {
     /// Messages passed to the service.
     pub messages: u64,
-    /// Calls of unknown methods.
     pub unknown_methods: u64,
     /// Messages over the size limit, compressed or inflated.
     pub messages_too_large: u64,
@@ -19,22 +18,18 @@ pub struct Counters {
     pub bodies_rejected: u64,
     /// Requests with wrong framing, compression or number of messages.
     pub requests_malformed: u64,
-    /// Requests with an unknown compression.
     pub encodings_unknown: u64,
     /// Calls that were not answered before the client's deadline, or whose request did not end in
     /// time.
     pub deadlines_exceeded: u64,
     /// Requests that are neither gRPC nor for a plain path: answered 404, 405 or 415.
     pub not_grpc: u64,
-    /// Requests for plain paths.
     pub plain: u64,
 }
 
-/// What the connections of one core share.
 pub struct Codec {
     /// The shared HTTP/2 state, with its own counters.
     pub http2: http2::Core,
-    /// Counters.
     pub counters: Counters,
     pub(super) limits: Limits,
     /// The current time of the caller's clock.
@@ -50,7 +45,6 @@ pub struct Codec {
 }
 
 impl Codec {
-    /// Creates the shared state with these limits.
     pub fn new(limits: Limits) -> Self {
         // The same fields as Nacos, in the same order.
         let head = [
@@ -78,7 +72,6 @@ impl Codec {
         self.http2.now_ms = now_ms as u32;
     }
 
-    /// Request bytes buffered on this core.
     pub fn body_bytes(&self) -> usize {
         self.body_bytes
     }

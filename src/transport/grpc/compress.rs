@@ -7,7 +7,6 @@ use flate2::read::GzDecoder;
 /// The compression of a request's messages.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// None.
     #[default]
     Identity,
     /// Messages whose compressed flag is set use gzip.
@@ -25,7 +24,6 @@ impl Encoding {
     }
 }
 
-/// Why a message cannot be inflated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
     /// Not gzip, or corrupt.

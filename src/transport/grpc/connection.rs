@@ -17,7 +17,7 @@ use super::status::Status;
 use crate::http2::hpack::encode;
 use crate::http2::{self, Body, Closed, End, ErrorCode, Event};
 
-pub use crate::http2::Sent as Outcome;
+pub use crate::http2::SendResult as Outcome;
 pub use crate::http2::hpack::Block;
 
 /// Receives the calls of a connection. Responses are sent after `receive` has returned.
@@ -48,7 +48,6 @@ pub trait Service {
     fn reset(&mut self, stream: u32, method: Method);
 }
 
-/// The result of `receive`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// A frame or a unary request is incomplete. Acknowledge it immediately (TCP_QUICKACK): some
@@ -56,7 +55,6 @@ pub struct Progress {
     pub incomplete: bool,
 }
 
-/// One connection.
 pub struct Connection {
     http2: http2::Connection<Call>,
     /// Buffered request bytes.
@@ -67,8 +65,8 @@ pub struct Connection {
     idle_streams: u16,
 }
 
-/// The memory of an idle connection is limited: this, two streams and nine table entries (see
-/// `heap_bytes`).
+/// Size limit of [`Connection`]. An idle connection also holds two streams and nine HPACK table
+/// entries (see `heap_bytes`).
 pub const CONNECTION_BYTES_MAX: usize = 176;
 const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
@@ -251,12 +249,10 @@ impl Connection {
         self.http2.set_backlog(bytes, &mut codec.http2, out);
     }
 
-    /// Number of open streams.
     pub fn streams(&self) -> usize {
         self.http2.streams().len()
     }
 
-    /// Heap memory of this connection.
     pub fn heap_bytes(&self) -> usize {
         self.http2.heap_bytes() + self.body_bytes as usize
     }
@@ -288,15 +284,15 @@ fn route_request(codec: &mut Codec, service: &mut impl Service) -> Routing {
         },
         RequestKind::Plain { method, path } => {
             let body = method == b"GET";
-            let known = codec.limits.plain_paths.iter().position(|plain| plain.path == path);
-            match known {
+            let path_index = codec.limits.plain_paths.iter().position(|plain| plain.path == path);
+            match path_index {
                 Some(path) if body || method == b"HEAD" => {
                     codec.counters.plain += 1;
                     Routing::Plain { path, body }
                 }
                 _ => {
                     codec.counters.not_grpc += 1;
-                    let missing = known.is_none() && (body || method == b"HEAD");
+                    let missing = path_index.is_none() && (body || method == b"HEAD");
                     Routing::Http(if missing { "404" } else { "405" })
                 }
             }

@@ -39,7 +39,6 @@ pub struct PlainPath {
 /// The limits that can be configured.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Limits of HTTP/2.
     pub http2: http2::Limits,
     /// See `MESSAGE_BYTES_MAX`.
     pub message_bytes_max: usize,

@@ -14,7 +14,6 @@ pub struct Prefix {
     pub bytes: usize,
 }
 
-/// Why a prefix is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PrefixError {
     /// The flag is neither 0 nor 1.
@@ -22,7 +21,6 @@ pub enum PrefixError {
 }
 
 impl Prefix {
-    /// Reads a prefix.
     pub fn parse(bytes: &[u8; PREFIX_BYTES]) -> Result<Self, PrefixError> {
         let compressed = match bytes[0] {
             0 => false,
@@ -58,7 +56,6 @@ impl<'a> Message<'a> {
         Self { head: bytes, shared: None, tail: &[] }
     }
 
-    /// The length of the message.
     pub fn len(&self) -> usize {
         self.head.len() + self.shared.map_or(0, Bytes::len) + self.tail.len()
     }

@@ -3,48 +3,32 @@
 use super::limits::STATUS_TEXT_BYTES_MAX;
 use crate::http2::hpack::encode;
 
-/// gRPC status codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Status {
-    /// Success.
     Ok = 0,
-    /// The client cancelled the call.
     Cancelled = 1,
-    /// An error without a more specific code.
     Unknown = 2,
-    /// The request is invalid.
     InvalidArgument = 3,
-    /// The deadline has passed.
     DeadlineExceeded = 4,
-    /// The requested entity does not exist.
     NotFound = 5,
-    /// The entity already exists.
     AlreadyExists = 6,
-    /// Not allowed.
     PermissionDenied = 7,
-    /// A limit was reached.
     ResourceExhausted = 8,
-    /// Not possible in the current state.
     FailedPrecondition = 9,
-    /// Aborted by a conflict.
     Aborted = 10,
-    /// Beyond the valid range.
     OutOfRange = 11,
     /// Unknown method or compression.
     Unimplemented = 12,
     /// An internal error, often invalid framing.
     Internal = 13,
-    /// Try again later.
     Unavailable = 14,
-    /// Data was lost.
     DataLoss = 15,
-    /// Valid credentials are missing.
     Unauthenticated = 16,
 }
 
 impl Status {
-    /// The code as text.
+    /// The numeric code as a decimal string.
     pub const fn text(self) -> &'static str {
         const TEXTS: [&str; 17] = [
             "0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15",
@@ -68,20 +52,20 @@ fn percent_encoded(text: &str) -> Vec<u8> {
     while !text.is_char_boundary(end) {
         end -= 1;
     }
-    let mut coded = Vec::with_capacity(end);
+    let mut encoded = Vec::with_capacity(end);
     for (position, &byte) in text.as_bytes()[..end].iter().enumerate() {
         // A field may not begin or end with a space (RFC 9113, 8.2.1).
         let edge = byte == b' ' && (position == 0 || position + 1 == end);
         if matches!(byte, b' '..=b'~') && byte != b'%' && !edge {
-            coded.push(byte);
+            encoded.push(byte);
         } else {
             const HEX: &[u8; 16] = b"0123456789ABCDEF";
-            coded.push(b'%');
-            coded.push(HEX[usize::from(byte >> 4)]);
-            coded.push(HEX[usize::from(byte & 15)]);
+            encoded.push(b'%');
+            encoded.push(HEX[usize::from(byte >> 4)]);
+            encoded.push(HEX[usize::from(byte & 15)]);
         }
     }
-    coded
+    encoded
 }
 
 #[cfg(test)]

@@ -2,10 +2,8 @@
 
 use super::limits::TIMEOUT_MS_MAX;
 
-/// The maximum number of digits.
 const DIGITS_MAX: usize = 8;
 
-/// The text is not a valid timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ParseTimeoutError;
 

@@ -7,7 +7,7 @@
 
 use crate::http1::limits::{HEAD_BYTES_MAX, LINGER_BYTES_MAX};
 use crate::http1::stream::Stream;
-use crate::http1::watch::{Liveness, Watch};
+use crate::http1::watch::{ConnectionState, Liveness};
 use hyper::rt::Write;
 use hyper::server::conn::http1::Parts;
 use std::future::poll_fn;
@@ -30,7 +30,7 @@ pub(super) fn send_error<S>(
     error: &hyper::Error,
 ) -> Option<Pin<Box<dyn Future<Output = ()>>>> {
     let Parts { io: mut stream, read_buf: unread, .. } = parts;
-    let (head, text) = match stream.withheld() {
+    let (head, text) = match stream.take_withheld() {
         Some(head) => {
             let text = error_text(&head, &stream.watch().last_received(), &unread, error);
             (head, text)
@@ -84,13 +84,13 @@ async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
 
 /// Waits for the socket until the connection's deadline.
 async fn with_deadline<T>(
-    watch: &Watch,
+    watch: &ConnectionState,
     mut poll: impl FnMut(&mut Context<'_>) -> Poll<io::Result<T>>,
 ) -> io::Result<T> {
     poll_fn(|cx| {
-        let verdict = watch.liveness(cx.waker());
+        let liveness = watch.liveness(cx.waker());
         match poll(cx) {
-            Poll::Pending if verdict != Liveness::Open => {
+            Poll::Pending if liveness != Liveness::Open => {
                 Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
             }
             polled => polled,
@@ -136,22 +136,26 @@ fn diagnose_parsed(head: &[u8]) -> Option<String> {
     if let Some(reason) = diagnose_target(target) {
         return Some(reason);
     }
-    let (mut length, mut wrong) = (None, None);
+    let (mut length, mut invalid_header) = (None, None);
     for (name, value) in lines.filter_map(field) {
         let value = value.trim_ascii();
         if name.eq_ignore_ascii_case(b"content-length") {
             let is_number = !value.is_empty() && value.iter().all(u8::is_ascii_digit);
             let number =
                 std::str::from_utf8(value).ok().and_then(|value| value.parse::<u64>().ok());
-            let is_other = length.is_some() && length != number;
+            let is_conflicting = length.is_some() && length != number;
             length = number.filter(|_| is_number);
-            wrong = wrong.or((length.is_none() || is_other).then_some("content-length"));
+            invalid_header =
+                invalid_header.or((length.is_none() || is_conflicting).then_some("content-length"));
         } else if name.eq_ignore_ascii_case(b"transfer-encoding") {
             let is_chunked = value.to_ascii_lowercase().ends_with(b"chunked");
-            wrong = (version == b"1.0" || !is_chunked).then_some("transfer-encoding").or(wrong);
+            invalid_header = (version == b"1.0" || !is_chunked)
+                .then_some("transfer-encoding")
+                .or(invalid_header);
         }
     }
-    wrong.map(|name| format!("invalid header '{name}': cannot determine the length of the body"))
+    invalid_header
+        .map(|name| format!("invalid header '{name}': cannot determine the length of the body"))
 }
 
 /// Errors in a head that could not be parsed.
@@ -200,10 +204,10 @@ fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// Method, target and version. A target with unescaped spaces is not split.
 fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     const VERSION: &[u8] = b" HTTP/";
-    let blank = line.iter().position(|byte| *byte == b' ')?;
+    let space = line.iter().position(|byte| *byte == b' ')?;
     let version = line.windows(VERSION.len()).rposition(|window| window == VERSION)?;
-    let target = line.get(blank + 1..version).unwrap_or_default();
-    Some((&line[..blank], target, &line[version + VERSION.len()..]))
+    let target = line.get(space + 1..version).unwrap_or_default();
+    Some((&line[..space], target, &line[version + VERSION.len()..]))
 }
 
 /// Name and value of a header.

@@ -9,7 +9,6 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
 
-/// Why a body was not read completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyError {
     /// Longer than the limit; nothing beyond it was kept. Respond with 413.
@@ -74,9 +73,6 @@ impl Drop for BufferedBody {
 
 /// Like [`read`], within the shared budget of the core. Bytes are counted as they arrive, not as
 /// declared, so a client cannot reserve memory with a header.
-///
-/// # Errors
-/// See [`BodyError`].
 pub async fn read_budgeted<B>(
     body: B,
     bytes_max: usize,
@@ -100,9 +96,6 @@ where
 
 /// Reads a body of at most `bytes_max` bytes. A body that declares more is rejected without being
 /// read.
-///
-/// # Errors
-/// See [`BodyError`].
 pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,

@@ -8,7 +8,7 @@ const MONTHS: [&str; 12] =
 pub fn http_date(unix_ms: u64) -> String {
     let seconds = unix_ms / 1_000;
     let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = civil(days);
+    let (year, month, day) = civil_from_days(days);
     format!(
         "{}, {day:02} {} {year:04} {:02}:{:02}:{:02} GMT",
         DAYS[(days % 7) as usize],
@@ -33,7 +33,7 @@ pub fn plain_date(unix_ms: u64) -> String {
 
 fn date_and_time(unix_ms: u64) -> (String, String) {
     let seconds = unix_ms / 1_000;
-    let (year, month, day) = civil(seconds / 86_400);
+    let (year, month, day) = civil_from_days(seconds / 86_400);
     let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
     let milliseconds = unix_ms % 1_000;
     (
@@ -43,7 +43,7 @@ fn date_and_time(unix_ms: u64) -> (String, String) {
 }
 
 /// Year, month and day from days since 1970, computed in eras of 400 years that begin in March.
-fn civil(days: u64) -> (u64, u64, u64) {
+fn civil_from_days(days: u64) -> (u64, u64, u64) {
     let shifted = days + 719_468;
     let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
     let year_of_era =

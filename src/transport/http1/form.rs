@@ -20,7 +20,6 @@ pub const SLICE_BYTES: usize = 64 << 10;
 /// Maximum number of characters of a parameter's name that are echoed to the client.
 const ECHO_CHARS_MAX: usize = 64;
 
-/// Why a text cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DecodeError {
     kind: ErrorKind,
@@ -83,7 +82,6 @@ impl fmt::Display for FormError {
 }
 
 impl FormError {
-    /// An error in the value of the named parameter.
     pub fn in_value(name: &str, error: DecodeError) -> Self {
         FormError::Value(name.chars().take(ECHO_CHARS_MAX).collect(), error)
     }
@@ -95,9 +93,6 @@ pub struct Form<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> Form<'a> {
     /// Adds the pairs of a query or of a urlencoded body.
-    ///
-    /// # Errors
-    /// See [`FormError`].
     pub fn add(&mut self, text: &'a [u8]) -> Result<(), FormError> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let (name, value) = split_at_first(b'=', pair);
@@ -108,10 +103,7 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// Like [`Form::add`], for a text that takes too long for one turn.
-    ///
-    /// # Errors
-    /// See [`FormError`].
+    /// Like [`Form::add`], but yields between slices, for input that takes too long for one turn.
     pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), FormError> {
         while !text.is_empty() {
             cooperate().await;
@@ -130,8 +122,6 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// Adds one pair.
-    ///
     /// # Errors
     /// There are already [`PARAMETERS_MAX`] pairs.
     pub fn push(&mut self, name: Cow<'a, str>, value: Cow<'a, str>) -> Result<(), FormError> {
@@ -147,7 +137,6 @@ impl<'a> Form<'a> {
         self.0.iter().find(|(key, _)| key == name).map(|(_, value)| &**value)
     }
 
-    /// All pairs in the order of arrival.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (&**name, &**value))
     }
@@ -163,7 +152,7 @@ pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
 
 async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     if memchr2(b'%', b'+', text).is_none() {
-        return plain(text).map(Cow::Borrowed);
+        return validate_unencoded(text).map(Cow::Borrowed);
     }
     let mut bytes = Vec::with_capacity(text.len());
     while !text.is_empty() {
@@ -180,15 +169,11 @@ async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> 
     validate_text(bytes)
 }
 
-/// The text before and after the first `separator`.
 fn split_at_first(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
     memchr(separator, text).map_or((text, &[]), |at| (&text[..at], &text[at + 1..]))
 }
 
 /// Decodes a path segment: here `+` stands for itself.
-///
-/// # Errors
-/// As [`decode`].
 pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b'+')
 }
@@ -197,7 +182,7 @@ pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
 ///
 /// # Errors
 /// Invalid UTF-8, a NUL.
-pub fn plain(text: &[u8]) -> Result<&str, DecodeError> {
+pub fn validate_unencoded(text: &[u8]) -> Result<&str, DecodeError> {
     match std::str::from_utf8(text) {
         Ok(text) if !text.contains('\0') => Ok(text),
         _ => Err(locate_error(text)),
@@ -219,7 +204,7 @@ fn char_count(text: &[u8]) -> usize {
 
 fn unescape(text: &[u8], plus: u8) -> Result<Cow<'_, str>, DecodeError> {
     if !text.iter().any(|byte| matches!(byte, b'%' | b'+')) {
-        return plain(text).map(Cow::Borrowed);
+        return validate_unencoded(text).map(Cow::Borrowed);
     }
     let mut bytes = Vec::with_capacity(text.len());
     unescape_into(&mut bytes, text, plus)?;
@@ -310,8 +295,9 @@ pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, FormError> {
         }
         let (name, file_name) = parse_disposition(&body[at..head_end]);
         let name = name.ok_or(FormError::Multipart("a part without a name"))?;
-        let name =
-            plain(&name).map_err(|error| FormError::Name(parts.len() + 1, error))?.to_owned();
+        let name = validate_unencoded(&name)
+            .map_err(|error| FormError::Name(parts.len() + 1, error))?
+            .to_owned();
         parts.push(Part { name, file_name, content: body.slice(head_end + 4..end) });
         at = end + between.len();
     }
@@ -412,8 +398,8 @@ mod tests {
             (b"PK\x03\x04\xff", "the name of parameter 1 is not UTF-8 at character 5"),
         ];
         for (text, expected) in table {
-            let refused = Form::default().add(text).unwrap_err().to_string();
-            assert!(refused.starts_with(expected), "{text:?}: {refused}");
+            let message = Form::default().add(text).unwrap_err().to_string();
+            assert!(message.starts_with(expected), "{text:?}: {message}");
         }
         let many = "a=1&".repeat(PARAMETERS_MAX);
         let mut form = Form::default();
@@ -466,7 +452,7 @@ mod tests {
 
     #[test]
     fn multipart_framing_errors_name_the_problem() {
-        for (body, what) in [
+        for (body, problem) in [
             ("no parts", "a boundary that does not match its Content-Type"),
             ("--x", "a boundary that is not followed by a line break"),
             ("--x\r\n\r\n\r\n--x--", "a part without a name"),
@@ -476,8 +462,8 @@ mod tests {
                 "a part without an empty line after its headers",
             ),
         ] {
-            let refused = parts(&Bytes::from_static(body.as_bytes()), "x");
-            assert_eq!(refused, Err(FormError::Multipart(what)), "{body}");
+            let result = parts(&Bytes::from_static(body.as_bytes()), "x");
+            assert_eq!(result, Err(FormError::Multipart(problem)), "{body}");
         }
     }
 

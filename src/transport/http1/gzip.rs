@@ -27,12 +27,12 @@ pub fn compressible(mut reply: Reply) -> Reply {
 
 /// Compresses a long response if `accept-encoding` allows gzip. Short ones are not worth it: a list
 /// of ten instances is 4 KiB, and compressing it would cost more than the rest of the request.
-pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
+pub fn compressed(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
     let length = reply.body().bytes().len();
     let is_streamed =
         reply.body().is_streamed() && reply.extensions().get::<Compressible>().is_some();
     if length < GZIP_BYTES_MIN && !is_streamed
-        || !accepts.is_some_and(allows_gzip)
+        || !accept_encoding.is_some_and(allows_gzip)
         || reply.headers().contains_key(header::CONTENT_ENCODING)
     {
         return reply;
@@ -58,10 +58,9 @@ pub fn compress(bytes: &[u8]) -> Vec<u8> {
     gzip.write_all(bytes).and_then(|()| gzip.finish()).expect("written to memory")
 }
 
-/// Whether this value of `accept-encoding` allows gzip.
-pub fn allows_gzip(accepts: &str) -> bool {
+pub fn allows_gzip(accept_encoding: &str) -> bool {
     let is_zero = |part: &str| part.strip_prefix("q=").is_some_and(|it| it.parse() == Ok(0.0));
-    accepts.split(',').any(|coding| {
+    accept_encoding.split(',').any(|coding| {
         let mut parts = coding.split(';').map(str::trim);
         parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip")) && !parts.any(is_zero)
     })

@@ -55,7 +55,7 @@ const _: () = assert!(CONNECTIONS_MAX * USUAL_HEAD_BYTES <= HEAD_BYTES_CORE_MAX)
 const USUAL_HEAD_BYTES: usize = 1_024;
 
 /// Bytes of all request bodies that one core holds; the request that would exceed it gets 503 and
-/// is counted. Enough for twenty of the longest configs, and a fifth that is for small bodies only.
+/// is counted. Enough for twenty of the longest configs, plus one fifth reserved for small bodies.
 pub const BODY_BYTES_CORE_MAX: usize = 320 * 1024 * 1024;
 
 /// Minimum size of a response to be compressed: see `gzip::compressed`.

@@ -55,7 +55,6 @@ impl Readiness {
         self.readable.get()
     }
 
-    /// Whether the client has closed its side or disconnected.
     pub(super) fn is_peer_closed(&self) -> bool {
         self.peer_closed.get()
     }

@@ -24,7 +24,6 @@ impl Content {
         Self { full: (!bytes.is_empty()).then_some(bytes), chunks: None }
     }
 
-    /// A body whose chunks are produced while it is sent.
     pub fn streamed(chunks: impl Stream<Item = io::Result<Bytes>> + 'static) -> Self {
         Self { full: None, chunks: Some(Box::pin(chunks)) }
     }
@@ -95,15 +94,12 @@ impl Body for Content {
     }
 }
 
-/// A response as returned by handlers.
 pub type Reply = Response<Content>;
 
-/// Plain text.
 pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Reply {
     with_type(status, "text/plain;charset=UTF-8", body)
 }
 
-/// JSON text.
 pub fn json(status: StatusCode, body: impl Into<Bytes>) -> Reply {
     with_type(status, "application/json", body)
 }
@@ -136,7 +132,6 @@ fn typed(status: StatusCode, content_type: &'static str, body: Content) -> Reply
     reply
 }
 
-/// Adds a header with a constant value.
 pub fn with_header(mut reply: Reply, name: HeaderName, value: &'static str) -> Reply {
     reply.headers_mut().insert(name, HeaderValue::from_static(value));
     reply

@@ -4,7 +4,7 @@ use crate::http1::limits::UNCHECKED_CONNECTIONS;
 use crate::http1::readiness::INTEREST;
 use crate::http1::reply::{self, Reply};
 use crate::http1::stream::{Socket, Stream};
-use crate::http1::watch::{ConnectionPermit, Liveness, Watch, Watches};
+use crate::http1::watch::{ConnectionPermit, ConnectionState, ConnectionTable, Liveness};
 use crate::http1::{ConnectionInfo, Request, bad_head, limits};
 use crate::tls;
 use futures_lite::future;
@@ -60,17 +60,16 @@ fn count(counter: &Cell<u64>) {
 /// The HTTP/1 server of one core; several listeners share its limits.
 #[derive(Debug, Clone)]
 pub struct Server {
-    watches: Rc<Watches>,
+    watches: Rc<ConnectionTable>,
     tls: Option<Arc<tls::Port>>,
 }
 
 impl Server {
     /// A server for at most this many connections at a time, on the executor of this core.
     pub fn with_limit(connections_max: usize) -> Server {
-        Server { watches: Rc::new(Watches::new(connections_max)), tls: None }
+        Server { watches: Rc::new(ConnectionTable::new(connections_max)), tls: None }
     }
 
-    /// Enables TLS if `tls` is `Some`.
     pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Server {
         Server { tls, ..self }
     }
@@ -79,7 +78,6 @@ impl Server {
         &self.watches.counters
     }
 
-    /// Connections open now.
     pub fn connections(&self) -> usize {
         self.watches.len()
     }
@@ -214,7 +212,7 @@ async fn connection<H, F>(
     stream: Socket,
     info: ConnectionInfo,
     permit: &ConnectionPermit,
-    watches: &Rc<Watches>,
+    watches: &Rc<ConnectionTable>,
     handle: H,
 ) -> Result<(), hyper::Error>
 where
@@ -248,10 +246,11 @@ where
     });
     let mut served = http1::Builder::new()
         .max_buf_size(limits::HEAD_BYTES_MAX)
-        // A client may close its side after the request; its `Watch` then cancels long-running
-        // responses.
+        // A client may close its side after the request; `ConnectionState` then cancels
+        // long-running responses.
         .half_close(true)
-        // `Watch` enforces the deadlines: hyper's timers must be `Send`, and a core's are not.
+        // `ConnectionTable` enforces the deadlines: hyper's timers must be `Send`, and a core's are
+        // not.
         .header_read_timeout(None)
         .serve_connection(stream, service);
     let result = drive(&mut served, watch).await;
@@ -266,14 +265,14 @@ where
 /// RFC 9112 3.2: an HTTP/1.1 request must have exactly one Host header.
 fn has_valid_host(request: &Request) -> bool {
     let mut hosts = request.headers().get_all(header::HOST).iter();
-    let named = hosts.next().is_some() || request.version() != Version::HTTP_11;
-    named && hosts.next().is_none()
+    let has_host = hosts.next().is_some() || request.version() != Version::HTTP_11;
+    has_host && hosts.next().is_none()
 }
 
-/// Polls the connection until it ends or its `Watch` closes it.
+/// Polls the connection until it ends or its `ConnectionState` closes it.
 async fn drive<I, S, B>(
-    served: &mut http1::Connection<I, S>,
-    watch: &Watch,
+    connection: &mut http1::Connection<I, S>,
+    watch: &ConnectionState,
 ) -> Result<(), hyper::Error>
 where
     I: hyper::rt::Read + hyper::rt::Write + Unpin,
@@ -282,18 +281,18 @@ where
     B: hyper::body::Body + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let mut served = Pin::new(served);
+    let mut connection = Pin::new(connection);
     let mut finishing = false;
     poll_fn(|cx| {
         match watch.liveness(cx.waker()) {
             Liveness::Expired => return Poll::Ready(Ok(())),
             Liveness::Finish if !finishing => {
                 finishing = true;
-                served.as_mut().graceful_shutdown();
+                connection.as_mut().graceful_shutdown();
             }
             Liveness::Finish | Liveness::Open => {}
         }
-        served.as_mut().poll(cx)
+        connection.as_mut().poll(cx)
     })
     .await
 }

@@ -1,7 +1,7 @@
 //! Implements hyper's `Read` and `Write` for a non-blocking socket.
 
 use crate::http1::limits;
-use crate::http1::watch::Watch;
+use crate::http1::watch::ConnectionState;
 use crate::tls;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use std::io::{self, ErrorKind, IoSlice, Read as _, Write as _};
@@ -10,7 +10,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-/// A plain or TLS socket.
 #[derive(Debug)]
 pub(super) enum Socket {
     Plain(TcpStream),
@@ -53,12 +52,12 @@ impl Socket {
     }
 }
 
-/// One accepted connection. Its `Watch` holds the waker: reads and writes of a connection belong to
-/// one task.
+/// One accepted connection. Its `ConnectionState` holds the waker: reads and writes of a connection
+/// belong to one task.
 #[derive(Debug)]
 pub(super) struct Stream {
     inner: Socket,
-    watch: Rc<Watch>,
+    watch: Rc<ConnectionState>,
     /// The last write was complete, so the next one begins with a response head or a chunk of a
     /// streamed body.
     has_written_all: bool,
@@ -67,20 +66,19 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(inner: Socket, watch: Rc<Watch>) -> Self {
+    pub(super) fn new(inner: Socket, watch: Rc<ConnectionState>) -> Self {
         Self { inner, watch, has_written_all: true, withheld: None }
     }
 
-    pub(super) fn watch(&self) -> &Rc<Watch> {
+    pub(super) fn watch(&self) -> &Rc<ConnectionState> {
         &self.watch
     }
 
     /// Takes the response that was held back, if there is one.
-    pub(super) fn withheld(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn take_withheld(&mut self) -> Option<Vec<u8>> {
         self.withheld.take()
     }
 
-    /// Reads and discards input.
     pub(super) fn poll_discard(&mut self) -> Poll<io::Result<usize>> {
         self.poll_receive(limits::READ_BYTES, |_, _| Ok(()))
     }
@@ -89,7 +87,7 @@ impl Stream {
     fn poll_receive(
         &mut self,
         bytes_max: usize,
-        take: impl FnOnce(&Watch, &[u8]) -> io::Result<()>,
+        take: impl FnOnce(&ConnectionState, &[u8]) -> io::Result<()>,
     ) -> Poll<io::Result<usize>> {
         let Self { inner, watch, .. } = self;
         if !watch.readiness.may_read() {
@@ -111,7 +109,7 @@ impl Stream {
             if count < capacity && matches!(inner, Socket::Plain(_)) {
                 watch.readiness.mark_drained();
             }
-            watch.filled(count);
+            watch.set_buffer_owner(count);
             take(watch, &buffer[..count])?;
             Poll::Ready(Ok(count))
         })
@@ -167,7 +165,7 @@ impl Read for Stream {
         mut buf: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         let read = self.poll_receive(buf.remaining(), |watch, bytes| {
-            if !bytes.is_empty() && !watch.received(bytes.len()) {
+            if !bytes.is_empty() && !watch.on_received(bytes.len()) {
                 return Err(ErrorKind::OutOfMemory.into());
             }
             buf.put_slice(bytes);

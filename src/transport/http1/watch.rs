@@ -33,28 +33,28 @@ pub(super) enum Liveness {
 
 /// State of one connection: its deadline, its waker and the readiness of its socket.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct ConnectionState {
     phase: Cell<Phase>,
     seconds_left: Cell<u16>,
     /// The response is long-running, so the connection ends when the client closes its side.
     /// Otherwise the response is still sent: `printf … | nc -N` closes its side right after the
     /// request.
-    is_long: Cell<bool>,
-    /// Bytes of the unfinished head, also counted in [`Watches::head_bytes`].
+    is_long_running: Cell<bool>,
+    /// Bytes of the unfinished head, also counted in [`ConnectionTable::head_bytes`].
     head_bytes: Cell<usize>,
     liveness: Cell<Liveness>,
     waker: RefCell<Option<Waker>>,
     pub(super) readiness: Readiness,
-    all: Rc<Watches>,
+    table: Rc<ConnectionTable>,
     id: u64,
 }
 
 /// All connections of one core.
 #[derive(Debug)]
-pub(super) struct Watches {
+pub(super) struct ConnectionTable {
     connections_max: usize,
-    live: RefCell<HashMap<u64, Rc<Watch>, ahash::RandomState>>,
-    next: Cell<u64>,
+    live: RefCell<HashMap<u64, Rc<ConnectionState>, ahash::RandomState>>,
+    next_id: Cell<u64>,
     head_bytes: Cell<usize>,
     /// Receive buffer, shared by all connections: it holds bytes until hyper takes them. It is
     /// allocated and zeroed once, not for each read.
@@ -64,19 +64,18 @@ pub(super) struct Watches {
     pub(super) counters: Counters,
 }
 
-impl Default for Watches {
+impl Default for ConnectionTable {
     fn default() -> Self {
         Self::new(limits::CONNECTIONS_MAX)
     }
 }
 
-impl Watches {
-    /// For at most this many connections.
+impl ConnectionTable {
     pub(super) fn new(connections_max: usize) -> Self {
         Self {
             connections_max,
             live: RefCell::default(),
-            next: Cell::default(),
+            next_id: Cell::default(),
             head_bytes: Cell::default(),
             buffer: RefCell::new(vec![0; limits::READ_BYTES].into()),
             buffer_owner: Cell::default(),
@@ -90,17 +89,17 @@ impl Watches {
         if live.len() >= self.connections_max {
             return None;
         }
-        let id = self.next.get();
-        self.next.set(id + 1);
-        let watch = Rc::new(Watch {
+        let id = self.next_id.get();
+        self.next_id.set(id + 1);
+        let watch = Rc::new(ConnectionState {
             phase: Cell::new(Phase::Head),
             seconds_left: Cell::new(limits::HEAD_SECONDS),
-            is_long: Cell::new(false),
+            is_long_running: Cell::new(false),
             head_bytes: Cell::new(0),
             liveness: Cell::new(Liveness::Open),
             waker: RefCell::new(None),
             readiness: Readiness::default(),
-            all: Rc::clone(self),
+            table: Rc::clone(self),
             id,
         });
         live.insert(id, Rc::clone(&watch));
@@ -141,7 +140,7 @@ impl Watches {
     }
 }
 
-impl Listener for Watch {
+impl Listener for ConnectionState {
     fn on_event(&self, flags: EventFlags) {
         if self.readiness.apply(flags)
             && let Some(waker) = &*self.waker.borrow()
@@ -152,10 +151,10 @@ impl Listener for Watch {
     }
 }
 
-impl Watch {
+impl ConnectionState {
     /// Cancels a long-running response if the client has closed its side.
     fn end_if_peer_closed(&self) {
-        if self.is_long.get() && self.readiness.is_peer_closed() {
+        if self.is_long_running.get() && self.readiness.is_peer_closed() {
             self.end(Liveness::Expired);
         }
     }
@@ -178,37 +177,36 @@ impl Watch {
     }
 
     /// Counts received bytes. False if the unfinished heads of the core exceed their budget.
-    pub(super) fn received(&self, bytes: usize) -> bool {
+    pub(super) fn on_received(&self, bytes: usize) -> bool {
         match self.phase.get() {
             Phase::Responding => return true,
             Phase::Idle => self.set_phase(Phase::Head, limits::HEAD_SECONDS),
             Phase::Head => {}
         }
-        let total = self.all.head_bytes.get() + bytes;
+        let total = self.table.head_bytes.get() + bytes;
         if total > limits::HEAD_BYTES_CORE_MAX {
-            let counter = &self.all.counters.heads_rejected;
+            let counter = &self.table.counters.heads_rejected;
             counter.set(counter.get() + 1);
             return false;
         }
-        self.all.head_bytes.set(total);
+        self.table.head_bytes.set(total);
         self.head_bytes.set(self.head_bytes.get() + bytes);
         true
     }
 
-    /// Gives access to the core's receive buffer.
     pub(super) fn with_buffer<T>(&self, read: impl FnOnce(&mut [u8]) -> T) -> T {
-        read(&mut self.all.buffer.borrow_mut())
+        read(&mut self.table.buffer.borrow_mut())
     }
 
     /// Records that the buffer now holds this many bytes of this connection.
-    pub(super) fn filled(&self, bytes: usize) {
-        self.all.buffer_owner.set((self.id, bytes));
+    pub(super) fn set_buffer_owner(&self, bytes: usize) {
+        self.table.buffer_owner.set((self.id, bytes));
     }
 
     /// What this connection received last, if no other connection has received anything since.
     pub(super) fn last_received(&self) -> Vec<u8> {
-        match self.all.buffer_owner.get() {
-            (id, bytes) if id == self.id => self.all.buffer.borrow()[..bytes].to_vec(),
+        match self.table.buffer_owner.get() {
+            (id, bytes) if id == self.id => self.table.buffer.borrow()[..bytes].to_vec(),
             _ => Vec::new(),
         }
     }
@@ -219,7 +217,6 @@ impl Watch {
         self.set_phase(Phase::Responding, limits::RESPONSE_SECONDS);
     }
 
-    /// Lets a handler extend the deadline of its response.
     pub(super) fn deadline_extension(self: &Rc<Self>) -> DeadlineExtension {
         DeadlineExtension(Rc::clone(self))
     }
@@ -236,20 +233,20 @@ impl Watch {
     }
 
     fn set_phase(&self, phase: Phase, seconds: u16) {
-        self.is_long.set(false);
+        self.is_long_running.set(false);
         self.phase.set(phase);
         self.seconds_left.set(seconds);
     }
 
     fn release_head(&self) {
         let bytes = self.head_bytes.take();
-        self.all.head_bytes.set(self.all.head_bytes.get() - bytes);
+        self.table.head_bytes.set(self.table.head_bytes.get() - bytes);
     }
 }
 
 /// Lets a handler extend the deadline of the response it is producing.
 #[derive(Debug, Clone)]
-pub struct DeadlineExtension(Rc<Watch>);
+pub struct DeadlineExtension(Rc<ConnectionState>);
 
 impl DeadlineExtension {
     /// Gives the response this many seconds from now, if that is more than it has left. From then
@@ -258,7 +255,7 @@ impl DeadlineExtension {
         if self.0.phase.get() == Phase::Responding {
             let left = self.0.seconds_left.get();
             self.0.seconds_left.set(left.max(seconds));
-            self.0.is_long.set(true);
+            self.0.is_long_running.set(true);
             self.0.end_if_peer_closed();
         }
     }
@@ -273,10 +270,10 @@ impl DeadlineExtension {
 
 /// Registration of a connection, held by its task; dropping it removes the connection.
 #[derive(Debug)]
-pub(super) struct ConnectionPermit(Rc<Watch>);
+pub(super) struct ConnectionPermit(Rc<ConnectionState>);
 
 impl ConnectionPermit {
-    pub(super) fn watch(&self) -> &Rc<Watch> {
+    pub(super) fn watch(&self) -> &Rc<ConnectionState> {
         &self.0
     }
 }
@@ -284,7 +281,7 @@ impl ConnectionPermit {
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         self.0.release_head();
-        self.0.all.live.borrow_mut().remove(&self.0.id);
+        self.0.table.live.borrow_mut().remove(&self.0.id);
     }
 }
 
@@ -296,13 +293,13 @@ mod tests {
         permit.watch().liveness(Waker::noop())
     }
 
-    fn sweep(all: &Watches, seconds: u16) {
+    fn sweep(all: &ConnectionTable, seconds: u16) {
         (0..seconds).for_each(|_| all.sweep());
     }
 
     #[test]
     fn each_phase_has_its_deadline() {
-        let all = Rc::new(Watches::default());
+        let all = Rc::new(ConnectionTable::default());
         let head = all.register().unwrap();
         let answering = all.register().unwrap();
         let idle = all.register().unwrap();
@@ -322,7 +319,7 @@ mod tests {
 
     #[test]
     fn handler_extends_only_the_response_deadline() {
-        let all = Rc::new(Watches::default());
+        let all = Rc::new(ConnectionTable::default());
         let permit = all.register().unwrap();
         let deadline = permit.watch().deadline_extension();
         deadline.extend_to(1_000);
@@ -339,7 +336,7 @@ mod tests {
 
     #[test]
     fn half_close_cancels_only_long_running_responses() {
-        let all = Rc::new(Watches::default());
+        let all = Rc::new(ConnectionTable::default());
         for closed_first in [true, false] {
             let permit = all.register().unwrap();
             let watch = permit.watch();
@@ -359,10 +356,10 @@ mod tests {
 
     #[test]
     fn trickled_bytes_do_not_extend_the_head_deadline() {
-        let all = Rc::new(Watches::default());
+        let all = Rc::new(ConnectionTable::default());
         let permit = all.register().unwrap();
         for _ in 0..=limits::HEAD_SECONDS {
-            assert!(permit.watch().received(1));
+            assert!(permit.watch().on_received(1));
             all.sweep();
         }
         assert_eq!(liveness(&permit), Liveness::Expired);
@@ -370,28 +367,28 @@ mod tests {
 
     #[test]
     fn heads_share_a_budget_and_release_it() {
-        let all = Rc::new(Watches::default());
+        let all = Rc::new(ConnectionTable::default());
         let first = all.register().unwrap();
         let second = all.register().unwrap();
-        assert!(first.watch().received(limits::HEAD_BYTES_CORE_MAX));
-        assert!(!second.watch().received(1));
+        assert!(first.watch().on_received(limits::HEAD_BYTES_CORE_MAX));
+        assert!(!second.watch().on_received(1));
         assert_eq!(all.counters.heads_rejected.get(), 1);
         first.watch().on_request();
-        assert!(second.watch().received(1));
+        assert!(second.watch().on_received(1));
         // The bytes of a body do not count as a head.
-        assert!(first.watch().received(limits::HEAD_BYTES_CORE_MAX));
+        assert!(first.watch().on_received(limits::HEAD_BYTES_CORE_MAX));
         drop(second);
         assert_eq!(all.head_bytes.get(), 0);
     }
 
     #[test]
     fn connections_do_not_see_each_others_input() {
-        let all = Rc::new(Watches::default());
+        let all = Rc::new(ConnectionTable::default());
         let (first, second) = (all.register().unwrap(), all.register().unwrap());
         assert_eq!(second.watch().last_received(), b"");
         for (permit, bytes) in [(&first, b"ab"), (&second, b"cd")] {
             permit.watch().with_buffer(|buffer| buffer[..2].copy_from_slice(bytes));
-            permit.watch().filled(2);
+            permit.watch().set_buffer_owner(2);
             assert_eq!(permit.watch().last_received(), bytes);
         }
         assert_eq!(first.watch().last_received(), b"");
@@ -399,7 +396,7 @@ mod tests {
 
     #[test]
     fn permits_are_limited_and_released_on_drop() {
-        let all = Rc::new(Watches::new(3));
+        let all = Rc::new(ConnectionTable::new(3));
         let mut permits: Vec<_> = (0..3).map(|_| all.register().unwrap()).collect();
         assert!(all.register().is_none());
         permits.pop();

@@ -42,7 +42,6 @@ const BUDGETS: [Budget; 5] = [
 /// Refills happen in steps of this length, so that a busy connection seldom divides.
 const REFILL_STEP_MS: u32 = 100;
 
-/// The budgets of one connection.
 #[derive(Debug, Clone, Copy)]
 pub struct FrameLimiter {
     /// Tokens spent, by class. All zero for a new connection.
@@ -80,7 +79,7 @@ impl FrameLimiter {
     }
 
     /// Returns tokens after a message was sent, or a frame of a message that had to wait.
-    pub fn sent(&mut self) {
+    pub fn on_message_sent(&mut self) {
         for (spent, budget) in self.spent.iter_mut().zip(&BUDGETS) {
             *spent = spent.saturating_sub(budget.per_message);
         }
@@ -113,12 +112,12 @@ mod tests {
         let mut meter = FrameLimiter::new(0);
         for _ in 0..100_000 {
             assert_eq!(meter.spend(Class::Control, 0), Ok(()));
-            meter.sent();
+            meter.on_message_sent();
         }
         let mut meter = FrameLimiter::new(0);
         let allowed = (0..100_000)
             .take_while(|_| {
-                meter.sent();
+                meter.on_message_sent();
                 meter.spend(Class::Provoked, 0).is_ok()
             })
             .count();

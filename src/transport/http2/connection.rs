@@ -18,7 +18,7 @@ mod partial;
 mod send;
 
 use partial::Partial;
-pub use send::{Body, Sent};
+pub use send::{Body, SendResult};
 
 use super::abuse::{Class, FrameLimiter};
 use super::core::Core;
@@ -30,19 +30,16 @@ use super::limits;
 use super::settings;
 use super::stream::{ClosedStreams, Stream, Streams};
 
-/// What was received.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event<'i, C> {
     /// A valid request head, in [`Core::head`]. The stream is open, its call is `C::default()`.
     Head {
-        /// Stream.
         stream: u32,
         /// The request has no body.
         end: bool,
     },
     /// A part of a body. Borrows the input.
     Data {
-        /// Stream.
         stream: u32,
         /// The bytes; empty if only the end was received.
         bytes: &'i [u8],
@@ -51,7 +48,6 @@ pub enum Event<'i, C> {
     },
     /// The stream ended early: reset by the peer, or by the server because of a peer's error.
     Reset {
-        /// Stream.
         stream: u32,
         /// The per-stream state of the layer above.
         call: C,
@@ -68,7 +64,7 @@ struct OpenData {
 }
 
 /// The payload's first byte, the padding length, has not arrived yet.
-const DATA_PAD_AHEAD: u8 = 1;
+const DATA_PAD_PENDING: u8 = 1;
 /// END_STREAM is set.
 const DATA_END: u8 = 2;
 /// The payload is discarded.
@@ -119,7 +115,6 @@ pub struct Connection<C> {
 }
 
 impl<C: Default> Connection<C> {
-    /// A connection accepted now.
     pub fn new(now_ms: u32) -> Self {
         Self {
             streams: Streams::default(),
@@ -167,12 +162,10 @@ impl<C: Default> Connection<C> {
         self.pending_bytes as usize
     }
 
-    /// Streams open now.
     pub fn streams(&self) -> &Streams<C> {
         &self.streams
     }
 
-    /// Streams open now.
     pub fn streams_mut(&mut self) -> &mut Streams<C> {
         &mut self.streams
     }
@@ -308,13 +301,13 @@ impl<C: Default> Connection<C> {
             self.flags &= !WAITING;
         }
         match frame.kind {
-            Kind::Headers => self.headers(frame, payload, core, out),
-            Kind::Continuation => self.continuation(frame, payload, core, out),
+            Kind::Headers => self.on_headers(frame, payload, core, out),
+            Kind::Continuation => self.on_continuation(frame, payload, core, out),
             Kind::RstStream => self.reset_by_peer(frame, payload, core),
-            Kind::WindowUpdate => self.window_update(frame, payload, core, out),
-            Kind::Priority => self.priority(frame, payload, core, out),
-            Kind::Settings => self.settings(frame, payload, core, out).map(|()| None),
-            Kind::Ping => self.ping(frame, payload, core, out).map(|()| None),
+            Kind::WindowUpdate => self.on_window_update(frame, payload, core, out),
+            Kind::Priority => self.on_priority(frame, payload, core, out),
+            Kind::Settings => self.on_settings(frame, payload, core, out).map(|()| None),
+            Kind::Ping => self.on_ping(frame, payload, core, out).map(|()| None),
             Kind::GoAway => self.go_away_by_peer(frame, payload, core).map(|()| None),
             Kind::Unknown => self.limiter.spend(Class::Idle, core.now_ms).map(|()| None),
             Kind::PushPromise | Kind::Data => Err(Reason::Protocol),
@@ -340,7 +333,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// Resets a stream because of a peer's error.
-    fn reset_for(
+    fn reset_on_error(
         &mut self,
         id: u32,
         code: ErrorCode,
@@ -363,7 +356,7 @@ impl<C: Default> Connection<C> {
 
     fn remove_at(&mut self, position: usize, core: &mut Core) -> Stream<C> {
         let mut stream = self.streams.remove(position);
-        if !stream.is(super::stream::REMOTE_CLOSED) {
+        if !stream.has_flag(super::stream::REMOTE_CLOSED) {
             self.unfinished -= 1;
         }
         if stream.pending.is_some() {

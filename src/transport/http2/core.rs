@@ -1,13 +1,12 @@
 //! What the connections of one core share: limits, counters, header fields, buffers.
 
 use super::counters::Counters;
-use super::held_memory::PendingMemory;
 use super::hpack::encode::Presets;
-use super::hpack::{Atoms, Head, decode::DecodeBuffers, repeat::BlockCache};
+use super::hpack::{Atoms, Head, block_cache::BlockCache, decode::DecodeBuffers};
 use super::limits::{CORE_OUT_BYTES_MAX, Limits};
+use super::pending_memory::PendingMemory;
 use nacre_runtime::heap;
 
-/// What the connections of one core share.
 pub struct Core {
     pub limits: Limits,
     pub counters: Counters,

@@ -3,7 +3,6 @@
 
 use super::error::Reason;
 
-/// Counters since the start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Counters {
     /// Connections closed by the server, by [`Reason`]; read with [`Counters::closed`].
@@ -12,7 +11,6 @@ pub struct Counters {
     pub streams_opened: u64,
     /// Streams refused: too many were open, or the connection is closing.
     pub streams_refused: u64,
-    /// Streams reset by clients.
     pub streams_reset_by_peer: u64,
     /// Streams reset by the server because of a client's error.
     pub streams_reset_by_us: u64,
@@ -37,12 +35,10 @@ impl Default for Counters {
 }
 
 impl Counters {
-    /// Connections ended for this reason.
     pub fn closed(&self, reason: Reason) -> u64 {
         self.closed[reason as usize]
     }
 
-    /// Counts a closed connection.
     pub fn record_close(&mut self, reason: Reason) {
         self.closed[reason as usize] += 1;
     }

@@ -1,6 +1,5 @@
 //! Error codes of RFC 9113, 7, and the reasons for which this server closes a connection.
 
-/// Error codes of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum ErrorCode {
@@ -8,7 +7,6 @@ pub enum ErrorCode {
     NoError = 0x0,
     /// A protocol violation without a more specific code.
     Protocol = 0x1,
-    /// An internal error of the sender.
     Internal = 0x2,
     /// The flow-control window was exceeded.
     FlowControl = 0x3,
@@ -16,7 +14,6 @@ pub enum ErrorCode {
     SettingsTimeout = 0x4,
     /// A frame for a stream that is closed.
     StreamClosed = 0x5,
-    /// A frame of a wrong size.
     FrameSize = 0x6,
     /// Refused before any processing; the request may be repeated.
     RefusedStream = 0x7,
@@ -58,7 +55,6 @@ reasons! {
     PrefaceTimeout = "preface_timeout", Protocol;
     /// A rule of RFC 9113 was broken.
     Protocol = "protocol_error", Protocol;
-    /// A frame of a wrong size.
     FrameSize = "frame_size_error", FrameSize;
     /// More DATA than the window, or a window beyond 2^31-1.
     FlowControl = "flow_control_error", FlowControl;
@@ -101,6 +97,5 @@ reasons! {
 /// The connection is closed: flush `out`, which holds the GOAWAY, then close the socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Closed {
-    /// The reason.
     pub reason: Reason,
 }

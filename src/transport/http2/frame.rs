@@ -4,7 +4,6 @@ use super::error::ErrorCode;
 
 /// What a client sends before its first frame.
 pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Size of a frame header.
 pub const HEAD_BYTES: usize = 9;
 /// The maximum payload in both directions; the protocol's initial value, never raised.
 pub const FRAME_BYTES_MAX: usize = 16_384;
@@ -20,7 +19,6 @@ pub const PADDED: u8 = 0x8;
 /// The payload begins with five bytes of priority.
 pub const PRIORITY_FLAG: u8 = 0x20;
 
-/// Frame types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
@@ -32,7 +30,6 @@ pub enum Kind {
     Priority = 0x2,
     /// Terminates a stream immediately.
     RstStream = 0x3,
-    /// The sender's settings.
     Settings = 0x4,
     /// Only servers may send it.
     PushPromise = 0x5,
@@ -66,14 +63,11 @@ impl Kind {
     }
 }
 
-/// A frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
     /// Bytes of payload.
     pub bytes: usize,
-    /// Type.
     pub kind: Kind,
-    /// Flags.
     pub flags: u8,
     /// Stream, 0 for the connection.
     pub stream: u32,
@@ -91,13 +85,11 @@ impl Frame {
         })
     }
 
-    /// Whether a flag is set.
     pub fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 }
 
-/// Encodes a frame header.
 pub fn head(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES] {
     debug_assert!(bytes <= FRAME_BYTES_MAX);
     let [_, length @ ..] = (bytes as u32).to_be_bytes();
@@ -105,24 +97,20 @@ pub fn head(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES
     [length[0], length[1], length[2], kind as u8, flags, id[0], id[1], id[2], id[3]]
 }
 
-/// Appends a frame header.
 pub fn write_head(out: &mut Vec<u8>, bytes: usize, kind: Kind, flags: u8, stream: u32) {
     out.extend_from_slice(&head(bytes, kind, flags, stream));
 }
 
-/// Appends a WINDOW_UPDATE.
 pub fn write_window_update(out: &mut Vec<u8>, stream: u32, increment: u32) {
     write_head(out, 4, Kind::WindowUpdate, 0, stream);
     out.extend_from_slice(&increment.to_be_bytes());
 }
 
-/// Appends a RST_STREAM.
 pub fn write_reset(out: &mut Vec<u8>, stream: u32, code: ErrorCode) {
     write_head(out, 4, Kind::RstStream, 0, stream);
     out.extend_from_slice(&(code as u32).to_be_bytes());
 }
 
-/// Appends a PING.
 pub fn write_ping(out: &mut Vec<u8>, flags: u8, opaque: &[u8]) {
     write_head(out, opaque.len(), Kind::Ping, flags, 0);
     out.extend_from_slice(opaque);

@@ -6,13 +6,13 @@
 //! table of its own.
 
 mod atoms;
+pub(crate) mod block_cache;
 pub mod decode;
 pub mod encode;
 pub(crate) mod fields;
 pub mod huffman;
 pub mod integer;
 mod packed;
-pub(crate) mod repeat;
 mod static_table;
 mod table;
 

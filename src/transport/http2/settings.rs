@@ -11,7 +11,6 @@ const INITIAL_WINDOW_SIZE: u16 = 0x4;
 const MAX_FRAME_SIZE: u16 = 0x5;
 const MAX_HEADER_LIST_SIZE: u16 = 0x6;
 
-/// Bytes of one parameter.
 const PARAMETER_BYTES: usize = 6;
 /// Range of SETTINGS_MAX_FRAME_SIZE.
 const FRAME_SIZES: std::ops::RangeInclusive<u32> = 16_384..=16_777_215;
@@ -24,7 +23,6 @@ pub struct PeerSettings {
     pub header_table_bytes: Option<u32>,
     /// The initial window of every stream.
     pub initial_window: Option<u32>,
-    /// The maximum number of concurrent streams.
     pub streams_max: Option<u32>,
 }
 

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use super::flow::{ReceiveWindow, SendWindow};
-use super::held_memory::Chunk;
+use super::pending_memory::Chunk;
 
 /// Capacity kept when most streams are closed: one bidirectional stream and one call.
 const CAPACITY_MIN: usize = 2;
@@ -53,20 +53,16 @@ pub enum PendingEnd {
 /// Output that waits for flow control or the socket: shared slices, not copies.
 #[derive(Debug)]
 pub struct PendingOutput {
-    /// The data, in order.
     pub chunks: VecDeque<Chunk>,
     /// Unsent bytes of all chunks.
     pub bytes: usize,
-    /// What follows the data.
     pub end: PendingEnd,
 }
 
 /// A stream, and what the layer above stores with it.
 #[derive(Debug)]
 pub struct Stream<C> {
-    /// Its id.
     pub id: u32,
-    /// How much may be sent.
     pub send: SendWindow,
     /// Bytes received since the last WINDOW_UPDATE.
     pub receive: ReceiveWindow,
@@ -74,21 +70,19 @@ pub struct Stream<C> {
     pub length_left: u32,
     /// [`REMOTE_CLOSED`], [`LOCAL_CLOSED`], [`END_QUEUED`], [`HEAD_SENT`].
     pub flags: u8,
-    /// Pending output.
     pub pending: Option<Box<PendingOutput>>,
     /// The data of the layer above.
     pub call: C,
 }
 
 impl<C> Stream<C> {
-    /// Whether a flag is set.
-    pub fn is(&self, flag: u8) -> bool {
+    pub fn has_flag(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 
     /// True if both sides have ended.
     pub fn is_closed(&self) -> bool {
-        self.is(REMOTE_CLOSED) && self.is(LOCAL_CLOSED)
+        self.has_flag(REMOTE_CLOSED) && self.has_flag(LOCAL_CLOSED)
     }
 }
 
@@ -105,12 +99,10 @@ impl<C> Default for Streams<C> {
 }
 
 impl<C> Streams<C> {
-    /// Streams open now.
     pub fn len(&self) -> usize {
         self.list.len()
     }
 
-    /// Whether none is open.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
@@ -124,17 +116,14 @@ impl<C> Streams<C> {
         }
     }
 
-    /// A stream by id.
     pub fn get_mut(&mut self, id: u32) -> Option<&mut Stream<C>> {
         self.position(id).map(|at| &mut self.list[at])
     }
 
-    /// A stream by id.
     pub fn get(&self, id: u32) -> Option<&Stream<C>> {
         self.position(id).map(|at| &self.list[at])
     }
 
-    /// A stream by position.
     pub fn at_mut(&mut self, position: usize) -> &mut Stream<C> {
         &mut self.list[position]
     }
@@ -148,7 +137,6 @@ impl<C> Streams<C> {
         self.list.push(stream);
     }
 
-    /// Removes a stream by position.
     pub fn remove(&mut self, position: usize) -> Stream<C> {
         let stream = self.list.remove(position);
         let capacity = self.list.capacity();
@@ -165,17 +153,14 @@ impl<C> Streams<C> {
         }
     }
 
-    /// All streams, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Stream<C>> {
         self.list.iter()
     }
 
-    /// All streams, oldest first.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Stream<C>> {
         self.list.iter_mut()
     }
 
-    /// Takes all streams out.
     pub fn take_all(&mut self) -> Vec<Stream<C>> {
         std::mem::take(&mut self.list)
     }
@@ -208,13 +193,11 @@ pub enum ClosedBy {
 }
 
 impl ClosedStreams {
-    /// Records a closed stream.
     pub fn record(&mut self, id: u32, by_us: bool) {
         self.ids[usize::from(self.next)] = if by_us { id | BY_US } else { id };
         self.next = (self.next + 1) % self.ids.len() as u8;
     }
 
-    /// Which side ended this stream.
     pub fn find(&self, id: u32) -> ClosedBy {
         if self.ids.contains(&id) {
             ClosedBy::Peer

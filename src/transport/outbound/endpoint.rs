@@ -59,12 +59,10 @@ impl Endpoint {
         })
     }
 
-    /// Whether the scheme is `http` or `https`.
     pub fn is_http(&self) -> bool {
         matches!(&*self.scheme, "http" | "https")
     }
 
-    /// Whether the host is `localhost` or a loopback address.
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost"
             || self.host.parse::<IpAddr>().is_ok_and(|it| it.to_canonical().is_loopback())

@@ -54,7 +54,6 @@ impl From<h2::Error> for CallError {
     }
 }
 
-/// The settings of a connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Options<'a> {
     /// Selects the `:scheme`; the caller provides the TLS stream.

@@ -73,8 +73,6 @@ pub fn single_use_restricted(
     Agent::with_parts(config.build(), connector, BoundedResolver(Box::new(is_allowed)))
 }
 
-/// Reads a complete body.
-///
 /// # Errors
 /// The body is truncated or exceeds `bytes_max`, or the connection fails.
 pub fn read_body(response: Response<Body>, bytes_max: u64) -> Result<Vec<u8>, Error> {

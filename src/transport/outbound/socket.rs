@@ -12,7 +12,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// Bytes read before other tasks get to run, so that a fast peer cannot occupy the core.
 const YIELD_BYTES: usize = 16 * 1024;
 
-/// The byte stream of one connection.
 pub struct Socket<S: AsFd> {
     inner: Rc<Pollable<S>>,
     received: Rc<Cell<u64>>,

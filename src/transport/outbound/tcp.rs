@@ -7,9 +7,6 @@ use tokio::time::sleep;
 
 /// Connects to any address of a host. With tokio's own `connect`, an address that drops packets
 /// uses up the caller's timeout.
-///
-/// # Errors
-/// The name does not resolve, or no address accepts the connection.
 pub async fn connect_tokio(host: &str, port: u16) -> io::Result<TcpStream> {
     let addresses = lookup_host((host, port)).await?.collect();
     connect_any(addresses, TcpStream::connect, || sleep(FALLBACK_DELAY)).await

@@ -46,17 +46,11 @@ impl Eq for Trust {}
 
 impl Trust {
     /// Trusts the CAs in the content of a PEM or DER file.
-    ///
-    /// # Errors
-    /// The file is damaged or has no usable certificate.
     pub fn from_file_content(content: &[u8]) -> Result<Self, ConfigError> {
         Self::new(certificates(content)?)
     }
 
     /// Trusts the CAs of the system trust store.
-    ///
-    /// # Errors
-    /// It has no usable certificate.
     pub fn system() -> Result<Self, ConfigError> {
         Self::new(system_roots())
     }
@@ -94,9 +88,6 @@ impl Trust {
     }
 
     /// Performs the TLS handshake with `host`, offering HTTP/2 through ALPN.
-    ///
-    /// # Errors
-    /// The host name is invalid, or the handshake fails.
     pub async fn connect_h2<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,

@@ -20,18 +20,12 @@ pub enum VerifyMode {
 }
 
 /// Encrypts without verifying the server's certificate.
-///
-/// # Errors
-/// The crypto provider does not support the default TLS versions.
 pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
     config(None)
 }
 
 /// Encrypts and verifies the server's certificate. A certificate that is itself a trust root passes
 /// in both modes, which supports self-signed certificates for a single server.
-///
-/// # Errors
-/// None of the CA certificates is usable.
 pub fn verified_config(
     mode: VerifyMode,
     cas: Vec<CertificateDer<'static>>,

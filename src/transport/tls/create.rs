@@ -30,9 +30,6 @@ pub struct GeneratedCert {
 
 /// Generates the CA, a server certificate for these host names and addresses, and a client
 /// certificate.
-///
-/// # Errors
-/// One of the names is invalid.
 pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
     let mut ca = params(&[], "nacre test authority", since_1970)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

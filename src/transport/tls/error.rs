@@ -3,7 +3,6 @@
 use rustls::pki_types::pem;
 use rustls::server::VerifierBuilderError;
 
-/// Why a TLS configuration cannot be built.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error(

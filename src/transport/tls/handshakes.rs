@@ -52,11 +52,11 @@ impl HandshakeStats {
 
     /// Counts a failed handshake, and logs the reason unless another was logged recently.
     pub fn record_failure(&self, peer: impl Display, reason: impl Display) {
-        let Counts { failed: refused, since, muted_until_ms: silent_until_ms, .. } = &*self.counts;
-        let count = refused.fetch_add(1, Ordering::Relaxed) + 1;
+        let Counts { failed, since, muted_until_ms, .. } = &*self.counts;
+        let count = failed.fetch_add(1, Ordering::Relaxed) + 1;
         let now_ms = now().duration_since(*since).as_millis() as u64;
-        if now_ms >= silent_until_ms.load(Ordering::Relaxed) {
-            silent_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
+        if now_ms >= muted_until_ms.load(Ordering::Relaxed) {
+            muted_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
             let port = self.port;
             // rustls reports this error of webpki only by its name.
             let reason = match reason.to_string() {

@@ -19,7 +19,6 @@ const JKS_MAGIC: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
 /// The first byte of a DER file: the SEQUENCE tag.
 const DER: u8 = 0x30;
 
-/// A certificate chain and its private key.
 #[derive(Debug)]
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
@@ -28,9 +27,6 @@ pub struct Identity {
 
 impl Identity {
     /// Combines a chain with the private key of a PEM or DER file.
-    ///
-    /// # Errors
-    /// The key is invalid or cannot be decrypted.
     pub fn from_files(
         chain: Vec<CertificateDer<'static>>,
         key: &[u8],
@@ -80,7 +76,7 @@ impl Identity {
         let load = |key| provider.key_provider.load_private_key(key).ok();
         let key = load(self.key).or_else(|| load(completed?)).ok_or(ConfigError::UnsupportedKey)?;
         // The anchor lacks the outer SEQUENCE of the SubjectPublicKeyInfo.
-        if key.public_key().is_some_and(|own| !own.ends_with(public)) {
+        if key.public_key().is_some_and(|derived| !derived.ends_with(public)) {
             return Err(ConfigError::KeyMismatch);
         }
         Ok(CertifiedKey::new(self.chain, key))
@@ -108,23 +104,17 @@ fn normalized(pem: &[u8]) -> String {
 }
 
 /// The certificates of a PEM file, or the one of a DER file.
-///
-/// # Errors
-/// There is no certificate, or one is malformed.
 pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
-    let found: Result<Vec<_>, _> =
+    let parsed: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
-    match found.map_err(|error| ConfigError::DamagedCertificate(error.into()))? {
-        found if !found.is_empty() => Ok(found),
+    match parsed.map_err(|error| ConfigError::DamagedCertificate(error.into()))? {
+        parsed if !parsed.is_empty() => Ok(parsed),
         _ if bytes.first() == Some(&DER) => Ok(vec![CertificateDer::from(bytes.to_vec())]),
         _ => Err(ConfigError::NoCertificate),
     }
 }
 
 /// All certificates of a PKCS #12 store.
-///
-/// # Errors
-/// As for [`Identity::from_store`].
 pub fn load_trust_store(
     store: &[u8],
     password: &str,
@@ -157,7 +147,7 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, C
     if bytes.first() == Some(&DER) {
         return match PrivateKeyDer::try_from(bytes.to_vec()) {
             Ok(key) => Ok(key),
-            Err(_) => decrypted(bytes, password),
+            Err(_) => decrypt_key(bytes, password),
         };
     }
     let text = normalized(bytes);
@@ -165,13 +155,13 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, C
         return Err(ConfigError::LegacyKey);
     }
     match section(&text, "ENCRYPTED PRIVATE KEY") {
-        Some(der) => decrypted(&der.ok_or_else(|| damaged_key("invalid Base64"))?, password),
+        Some(der) => decrypt_key(&der.ok_or_else(|| damaged_key("invalid Base64"))?, password),
         None => PrivateKeyDer::from_pem_slice(text.as_bytes())
             .map_err(|error| ConfigError::NoKey(error.into())),
     }
 }
 
-fn decrypted(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
+fn decrypt_key(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
     let encrypted = EncryptedPrivateKeyInfoRef::try_from(der).map_err(|error| {
         // The parser fails on an algorithm that it does not know, although the structure is valid.
         match Vec::<AnyRef<'_>>::from_der(der) {

@@ -27,7 +27,6 @@ pub enum ClientAuth {
     RequireAny,
 }
 
-/// The TLS options of one port.
 #[derive(Debug)]
 pub struct ServerOptions<'a> {
     pub identity: Identity,
@@ -40,10 +39,6 @@ pub struct ServerOptions<'a> {
 }
 
 impl ServerOptions<'_> {
-    /// Builds the rustls configuration.
-    ///
-    /// # Errors
-    /// The options are inconsistent or unsupported.
     pub fn config(self) -> Result<ServerConfig, ConfigError> {
         let provider = provider(self.ciphers)?;
         let versions = versions(self.versions)?;

@@ -17,7 +17,6 @@ const BUFFERED_BYTES_MAX: usize = 64 * 1_024;
 const RECORD_BYTES_MAX: usize = 16 * 1_024;
 const OVERHEAD_BYTES: usize = 64;
 
-/// The TLS state of one connection.
 pub struct Session {
     tls: UnbufferedServerConnection,
     /// Received bytes that do not form a complete record yet, or are buffered for
@@ -37,7 +36,6 @@ enum Stage {
     Closed,
 }
 
-/// The result of [`Session::receive`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveStatus {
     /// The handshake completed in this call.
@@ -49,8 +47,6 @@ pub struct ReceiveStatus {
 }
 
 impl Session {
-    /// # Errors
-    /// The configuration is unusable.
     pub fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         let tls = UnbufferedServerConnection::new(config)?;
         Ok(Self { tls, buffered: Vec::new(), stage: Stage::New })
@@ -61,7 +57,6 @@ impl Session {
         self.stage != Stage::New
     }
 
-    /// Whether the handshake is complete.
     pub fn is_open(&self) -> bool {
         self.stage == Stage::Open
     }

@@ -30,8 +30,6 @@ enum Stage {
 }
 
 impl Socket {
-    /// # Errors
-    /// The port's configuration is unusable.
     pub fn new(tcp: TcpStream, port: Arc<Port>) -> io::Result<Self> {
         let tls = ServerConnection::new(port.config()).map_err(io::Error::other)?;
         Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: Stage::New })

@@ -1,6 +1,6 @@
 //! Lock clients for both APIs.
 
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -30,11 +30,11 @@ impl TypedClient {
         Self { address, token: token.into() }
     }
 
-    fn start<R: Message + Default>(&self, method: &str, request: &impl Message) -> Messages<R> {
+    fn start<R: Message + Default>(&self, method: &str, request: &impl Message) -> GrpcStream<R> {
         let path = format!("/nacre.lock.v1.LockService/{method}");
         let fields = [("accesstoken", &*self.token)];
-        let mut call = Messages::open(self.address, &path, &fields, WAIT).expect("a call");
-        call.send(request).and_then(|()| call.end()).expect("send");
+        let mut call = GrpcStream::open(self.address, &path, &fields, WAIT).expect("a call");
+        call.send(request).and_then(|()| call.half_close()).expect("send");
         call
     }
 
@@ -81,7 +81,7 @@ impl TypedClient {
     }
 
     /// Starts a waiting call, and returns when the owner is queued.
-    pub fn enqueue(&self, name: &str, owner: &str) -> Messages<AcquireLockResponse> {
+    pub fn enqueue(&self, name: &str, owner: &str) -> GrpcStream<AcquireLockResponse> {
         let (lease_ms, wait_ms) = (LONG_MS, LONG_MS);
         let request = AcquireLockRequest { key: key(name), owner: owner.into(), lease_ms, wait_ms };
         let call = self.start("AcquireLock", &request);
@@ -95,7 +95,6 @@ impl TypedClient {
         self.retry("RenewLock", &request).map(|it: RenewLockResponse| it.fencing_token)
     }
 
-    /// One attempt.
     pub fn try_renew(&self, name: &str, owner: &str, fencing_token: u64) -> Result<u64, String> {
         let (key, owner) = (key(name), owner.into());
         let request = RenewLockRequest { key, owner, fencing_token, lease_ms: LONG_MS };
@@ -128,7 +127,7 @@ pub struct NacosClient {
 }
 
 impl NacosClient {
-    /// An empty `owner` makes it a client before 3.3.
+    /// An empty `owner` simulates a client older than 3.3.
     pub fn connect(node: &TypedClient, owner: &str) -> Self {
         let mut client = Client::connect(node.address, Profile::module("lock")).expect("connect");
         client.set_call_timeout(WAIT);

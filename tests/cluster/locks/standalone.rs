@@ -68,8 +68,11 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
         assert!(node.try_acquire(name, owner, lease_ms).unwrap_err().starts_with("3 "));
     }
     assert_eq!(metric(&server, r#"nacre_lock_requests_total{outcome="invalid"}"#), Some(5.0));
-    for (name, given, lease_ms) in [("default", -1, 30_000), ("k", i64::MAX, LONG_MS)] {
-        assert_eq!(client.call("ACQUIRE", name, &json!({"expiredTime": given}))["result"], true);
+    for (name, requested, lease_ms) in [("default", -1, 30_000), ("k", i64::MAX, LONG_MS)] {
+        assert_eq!(
+            client.call("ACQUIRE", name, &json!({"expiredTime": requested}))["result"],
+            true
+        );
         assert_eq!(node.get(name).unwrap().holder.unwrap().lease_ms, lease_ms);
     }
 
@@ -154,7 +157,7 @@ fn administer(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 /// A recovered node whose only lock was released long before.
-fn recovered(lease_ms: u32) -> Server {
+fn recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
     typed(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
     typed(&server).release("k", "a", 0);
@@ -168,7 +171,7 @@ fn recovered(lease_ms: u32) -> Server {
 #[test]
 fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
     const UNBLOCK: &str = "`nacre cluster unblock-locks`";
-    let mut server = recovered(LONG_MS);
+    let mut server = recovered_server(LONG_MS);
     let error = typed(&server).try_acquire("other", "b", 1).unwrap_err();
     assert!(error.starts_with("14 ") && error.contains(UNBLOCK), "{error}");
     let (code, status) = administer(&server, &["status"]);
@@ -188,7 +191,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
 
 #[test]
 fn completed_wait_is_not_repeated_after_a_restart() {
-    let mut server = recovered(1_000);
+    let mut server = recovered_server(1_000);
     wait_until("the node commits the end", || server.log().contains("wait has ended"));
     server.kill();
     server.start_again();

@@ -56,10 +56,9 @@ pub struct Progress {
     pub update: Option<(Instant, String)>,
     has_used_every_node: Vec<bool>,
     has_fault: bool,
-    is_over: bool,
+    is_stopped: bool,
 }
 
-/// What the client threads share.
 #[derive(Clone)]
 pub struct Requests {
     name: String,
@@ -154,7 +153,7 @@ impl Workload {
 
 impl Drop for Workload {
     fn drop(&mut self) {
-        self.requests.progress().is_over = true;
+        self.requests.progress().is_stopped = true;
     }
 }
 
@@ -190,7 +189,7 @@ impl Requests {
     }
 
     fn write(&self, member: usize) {
-        while !self.progress().is_over {
+        while !self.progress().is_stopped {
             if self.servers[member].publish("probe", &member.to_string()).is_ok() {
                 self.progress().acknowledged_at[member] = Some(Instant::now());
                 let is_disabled = self.progress().disabled_at[member].is_some();
@@ -215,17 +214,17 @@ impl Requests {
 
     fn send_heartbeats(&self, member: usize) {
         let count = self.servers.len();
-        while !self.progress().has_fault && !self.progress().is_over {
+        while !self.progress().has_fault && !self.progress().is_stopped {
             let is_accepted = |server| {
-                let beat = |service| self.heartbeat(server, member, service).is_ok();
-                [Service::Dead, Service::Beating].into_iter().all(beat)
+                let heartbeat = |service| self.heartbeat(server, member, service).is_ok();
+                [Service::Dead, Service::Beating].into_iter().all(heartbeat)
             };
             let has_used_every_node = (0..count).all(is_accepted);
             self.progress().has_used_every_node[member] = has_used_every_node;
             thread::sleep(INTERVAL);
         }
         let mut server = member;
-        while !self.progress().is_over {
+        while !self.progress().is_stopped {
             if self.heartbeat(server, member, Service::Beating).is_err() {
                 server = (server + 1) % count;
             }

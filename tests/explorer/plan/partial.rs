@@ -45,7 +45,7 @@ impl Generator {
 
     /// A node starts with a wrong clock, which is corrected while it runs or while it is stopped.
     fn wrong_clock(&mut self) {
-        let (node, members) = (self.subject().0, self.members.clone());
+        let (node, members) = (self.pick_member().0, self.members.clone());
         let (stop, shift) = (self.stop(node), self.pick(&[1, 1, -1]) * WRONG_CLOCK_S);
         self.push([stop, ShiftClock(node, shift), self.start(node), AwaitReady(node)]);
         if self.one_in(2) {

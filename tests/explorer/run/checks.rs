@@ -25,7 +25,7 @@ impl Run {
         }
         for node in 0..self.bed.nodes.len() {
             let Some(status) = self.bed[node].try_wait() else { continue };
-            self.note(&format!("  node {node} exited: {status}"));
+            self.record_journal(&format!("  node {node} exited: {status}"));
             self.writers.stop(node);
             self.check_no_crash(node, status)?;
             let fault = self.bed[node].disk.fault();
@@ -72,11 +72,11 @@ impl Run {
         invariant: Invariant,
         mut attempt: impl FnMut(&mut Self) -> Result<T, String>,
     ) -> Outcome<T> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         loop {
             match attempt(self) {
                 Ok(value) => return Ok(value),
-                Err(error) if began.elapsed() > timeout => {
+                Err(error) if started_at.elapsed() > timeout => {
                     self.note_statuses();
                     return Err(invariant.violated(format!("after {timeout:?}, {error}")));
                 }
@@ -89,7 +89,7 @@ impl Run {
         for node in 0..self.bed.nodes.len() {
             if self.bed[node].is_started() && !self.faults.contains(&Fault::Paused(node)) {
                 let store = &self.bed[node].status().json["store"];
-                self.note(&format!("  node {node}: {store}"));
+                self.record_journal(&format!("  node {node}: {store}"));
             }
         }
     }

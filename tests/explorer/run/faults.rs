@@ -64,7 +64,7 @@ impl Run {
         Ok(())
     }
 
-    pub(super) fn interrupt(&mut self, victim: Victim, how: Stop) -> Outcome {
+    pub(super) fn interrupt(&mut self, victim: Victim, mode: Stop) -> Outcome {
         let mut nodes: Vec<usize> = (0..self.bed.nodes.len()).collect();
         nodes.retain(|&node| self.bed[node].is_started());
         nodes.retain(|&node| match victim {
@@ -74,8 +74,8 @@ impl Run {
             }
             Victim::All => true,
         });
-        self.note(&format!("  restarts {nodes:?}"));
-        self.stop(&nodes, how)?;
+        self.record_journal(&format!("  restarts {nodes:?}"));
+        self.stop(&nodes, mode)?;
         for node in nodes {
             self.stopped_by_fault.remove(&node);
             self.start(node);

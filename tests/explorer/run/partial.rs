@@ -28,7 +28,7 @@ impl Run {
             Observer::new(format!("observer-{}", run.observations), &run.members, run.servers())
         })?;
         self.wait(Invariant::Availability, |_| observer.prepare())?;
-        self.note("  the fault begins");
+        self.record_journal("  the fault begins");
         faults.iter().try_for_each(|&fault| self.inject(fault))?;
         observer.begin().map_err(|error| Invariant::Availability.violated(error))?;
         for fault in faults {
@@ -40,16 +40,19 @@ impl Run {
         }
         let is_total =
             |fault: &_| matches!(fault, Fault::Blocked(Rule { from: None, to: None, .. }));
-        let began = Instant::now();
-        while began.elapsed() < FAULT_DURATION {
-            let known = observer.violations.len();
+        let started_at = Instant::now();
+        while started_at.elapsed() < FAULT_DURATION {
+            let reported = observer.violations.len();
             observer.check(!faults.iter().any(is_total));
-            for violation in &observer.violations[known..] {
-                self.note(&format!("  violation of {violation}"));
+            for violation in &observer.violations[reported..] {
+                self.record_journal(&format!("  violation of {violation}"));
             }
             self.sleep(CHECK_INTERVAL)?;
         }
-        self.note(&format!("  the fault ends; writes paused for {:.1?}", observer.write_outage));
+        self.record_journal(&format!(
+            "  the fault ends; writes paused for {:.1?}",
+            observer.write_outage
+        ));
         if let Some(violation) = observer.violations.first() {
             return Err(violation.clone());
         }

@@ -54,7 +54,7 @@ impl Run {
         self.opened.insert(writer, (id, self.current(id)))
     }
 
-    /// Sometimes, one of the writer's own configs.
+    /// Randomly returns one of the writer's own configs, or `None`.
     fn pick_for_deletion(&mut self, writer: &str) -> Option<String> {
         let deleted = self.private.values().filter(|(.., is_wanted)| !is_wanted).count();
         let own = self.private.iter().find(|(_, it)| it.0 == writer && it.2);
@@ -97,8 +97,8 @@ impl Run {
         let review = review.form(&[("content", content), base]).send_ok().data();
         let now = review["now"]["md5"].as_str().expect("an MD5");
         let merged: String = match review["merge"].as_array() {
-            Some(pieces) => {
-                let sides = pieces.iter().flat_map(|it| [&it["text"], &it["mine"], &it["theirs"]]);
+            Some(chunks) => {
+                let sides = chunks.iter().flat_map(|it| [&it["text"], &it["mine"], &it["theirs"]]);
                 sides.filter_map(Value::as_str).collect()
             }
             None => {
@@ -164,7 +164,7 @@ impl Run {
     }
 
     /// Runs a command in a directory, and returns one of the expected exit codes.
-    fn nacre(&self, directory: &Directory, line: &str, expected: &[i32]) -> i32 {
+    fn run_nacre(&self, directory: &Directory, line: &str, expected: &[i32]) -> i32 {
         let mut command = Command::new(binary());
         command.args(line.split(' ')).current_dir(directory.path()).stdin(Stdio::null());
         command.env("NACRE_SERVER", self.node.address()).env("XDG_STATE_HOME", directory.path());
@@ -182,8 +182,8 @@ impl Run {
             std::fs::write(group.join(id), content).expect("write a file");
         }
         let arguments = "configs -n prod --source pipeline --prune";
-        self.nacre(&checkout, &format!("config diff {arguments}"), &[0, 1, CONFLICT]);
-        self.nacre(&checkout, &format!("config apply {arguments}"), &[0, CONFLICT]) == 0
+        self.run_nacre(&checkout, &format!("config diff {arguments}"), &[0, 1, CONFLICT]);
+        self.run_nacre(&checkout, &format!("config apply {arguments}"), &[0, CONFLICT]) == 0
     }
 
     /// Applies a commit. After a conflict, adopts the server's versions and tries once more.
@@ -222,7 +222,7 @@ impl Run {
         zip.finish().expect("finish the archive");
         let to = self.node.address();
         let line = format!("import export.zip --namespace prod --conflict skip --to {to}");
-        self.nacre(&directory, &line, &[0, 1]);
+        self.run_nacre(&directory, &line, &[0, 1]);
         self.private.insert(new, ("import", Store::Node, true));
     }
 

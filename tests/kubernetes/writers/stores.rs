@@ -1,4 +1,4 @@
-//! Reads and conditional writes in the three places that hold the configs.
+//! Reads and conditional writes in the three config stores.
 
 use super::Run;
 use crate::kubernetes::support::MAPS;
@@ -27,7 +27,7 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
 }
 
-/// A request of the console about a config.
+/// Builds a console request for a config.
 pub fn console(server: &Server, method: &str, path: &str, [namespace, id]: [&str; 2]) -> Request {
     let name = [("namespaceId", namespace), ("groupName", GROUP), ("dataId", id)];
     http::request(server, method, &format!("/nacos/v3/console/{path}")).query(&name)
@@ -113,7 +113,7 @@ impl Run {
         rows.filter(|row| row["publishType"] == "formal").map(after).collect()
     }
 
-    /// A request about the AI registry's prompt.
+    /// Calls the AI registry's prompt API.
     pub(super) fn ai(&self, method: &str, path: &str, query: &[(&str, &str)]) -> Value {
         let request =
             http::request(&self.node, method, &format!("/nacos/v3/admin/ai/prompt/{path}"));

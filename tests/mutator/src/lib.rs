@@ -1,7 +1,7 @@
 //! A mutating fuzzer with a time budget.
 //!
 //! `NACRE_FUZZ_SECONDS` (default 2) is the time for each target. A failure is shrunk, and prints
-//! the `NACRE_FUZZ_SEED` that reproduces it at once.
+//! the `NACRE_FUZZ_SEED` that reproduces it immediately.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
@@ -11,67 +11,67 @@ use std::time::Duration;
 /// One mutation of a message; positions are taken modulo its length.
 #[derive(Debug, Clone)]
 enum Mutation {
-    Put(usize, u8),
+    SetByte(usize, u8),
     Remove(usize, usize),
     Repeat(usize, usize),
-    Cut(usize),
+    Truncate(usize),
     Insert(usize, usize),
     /// Replaces one bracket, comma or colon by another.
-    Mark(usize, usize),
+    SetDelimiter(usize, usize),
     /// Replaces everything from a position on by the end of another message.
-    Cross(usize, usize, usize),
+    Splice(usize, usize, usize),
 }
 
 fn mutation() -> impl Strategy<Value = Mutation> {
     use Mutation::*;
     let at = any::<usize>;
     prop_oneof![
-        3 => (at(), any::<u8>()).prop_map(|(position, byte)| Put(position, byte)),
+        3 => (at(), any::<u8>()).prop_map(|(position, byte)| SetByte(position, byte)),
         2 => (at(), 1..20usize).prop_map(|(position, length)| Remove(position, length)),
         2 => (at(), 1..200usize).prop_map(|(position, length)| Repeat(position, length)),
-        1 => at().prop_map(Cut),
+        1 => at().prop_map(Truncate),
         4 => (at(), at()).prop_map(|(position, token)| Insert(position, token)),
-        3 => (at(), at()).prop_map(|(position, mark)| Mark(position, mark)),
-        1 => (at(), at(), at()).prop_map(|(position, other, from)| Cross(position, other, from)),
+        3 => (at(), at()).prop_map(|(position, mark)| SetDelimiter(position, mark)),
+        1 => (at(), at(), at()).prop_map(|(position, other, from)| Splice(position, other, from)),
     ]
 }
 
 fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&str]) {
     let length = bytes.len();
-    let within = |position: usize| position % (length + 1);
+    let wrap = |position: usize| position % (length + 1);
     match *change {
-        Mutation::Put(position, byte) if length > 0 => bytes[position % length] = byte,
-        Mutation::Put(..) => {}
+        Mutation::SetByte(position, byte) if length > 0 => bytes[position % length] = byte,
+        Mutation::SetByte(..) => {}
         Mutation::Remove(position, count) => {
-            let position = within(position);
+            let position = wrap(position);
             bytes.drain(position..length.min(position + count));
         }
         Mutation::Repeat(position, count) => {
-            let position = within(position);
+            let position = wrap(position);
             bytes.extend_from_within(position..length.min(position + count));
         }
-        Mutation::Cut(position) => bytes.truncate(within(position)),
+        Mutation::Truncate(position) => bytes.truncate(wrap(position)),
         Mutation::Insert(position, token) => {
             let token = tokens[token % tokens.len()].bytes();
-            let position = within(position);
+            let position = wrap(position);
             bytes.splice(position..position, token);
         }
-        Mutation::Mark(position, mark) => {
+        Mutation::SetDelimiter(position, mark) => {
             const MARKS: &[u8] = b"{}[],:";
             let marks: Vec<_> = (0..length).filter(|at| MARKS.contains(&bytes[*at])).collect();
             if !marks.is_empty() {
                 bytes[marks[position % marks.len()]] = MARKS[mark % MARKS.len()];
             }
         }
-        Mutation::Cross(position, other, from) => {
+        Mutation::Splice(position, other, from) => {
             let other = &corpus[other % corpus.len()];
-            bytes.truncate(within(position));
+            bytes.truncate(wrap(position));
             bytes.extend_from_slice(&other[from % (other.len() + 1)..]);
         }
     }
 }
 
-/// Runs the target on mutated messages until the time is over.
+/// Runs the target on mutated messages until the time budget is spent.
 pub fn fuzz(corpus: Vec<Vec<u8>>, tokens: &[&str], target: fn(&[u8])) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
     let replay = number("NACRE_FUZZ_SEED");

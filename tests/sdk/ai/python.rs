@@ -15,16 +15,16 @@ pub fn maintainer_and_wrapper(cluster: &Cluster) {
     client.call_ok("connect_maintainer", cluster.login(ADMINISTRATOR, "nacos"));
     let mut maintain =
         |method: &str, args| client.call_ok("maintain", json!({"method": method, "args": args}));
-    maintains_mcp_servers(&mut maintain);
-    maintains_agents(&mut maintain);
+    check_mcp_server_api(&mut maintain);
+    check_agent_api(&mut maintain);
     // The second server finds the release of the first, and checks that it is compatible.
     for _ in 0..2 {
-        serves_a_tool_until_it_stops(cluster, &mut client);
+        check_wrapped_mcp_server(cluster, &mut client);
     }
 }
 
 /// Lists are tuples: total, page number, pages, items.
-fn maintains_mcp_servers(maintain: &mut impl FnMut(&str, Value) -> Value) {
+fn check_mcp_server_api(maintain: &mut impl FnMut(&str, Value) -> Value) {
     let server = |version| mcp_server("maintained", version, "mcp-sse");
     let at = |port| json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": port}});
     let create = json!(["", "maintained", server("1.0.0"), tools(), at("8001")]);
@@ -47,7 +47,7 @@ fn maintains_mcp_servers(maintain: &mut impl FnMut(&str, Value) -> Value) {
     assert_eq!(maintain("listMcpServers", json!(["", "maintained", 1, 10]))[0], 0);
 }
 
-fn maintains_agents(maintain: &mut impl FnMut(&str, Value) -> Value) {
+fn check_agent_api(maintain: &mut impl FnMut(&str, Value) -> Value) {
     let name = "Travel Agent";
     assert_eq!(maintain("registerAgent", json!([card(name, "1.0.0"), "", "URL"])), true);
     assert_eq!(maintain("updateAgentCard", json!([card(name, "2.0.0"), "", true, "URL"])), true);
@@ -62,7 +62,7 @@ fn maintains_agents(maintain: &mut impl FnMut(&str, Value) -> Value) {
     assert_eq!(maintain("listAgentCardsByName", json!(["", name, 1, 10]))[0], 0);
 }
 
-fn serves_a_tool_until_it_stops(cluster: &Cluster, client: &mut SdkDriver) {
+fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
     let (mut server, port) = (SdkDriver::start_ai(PYTHON), free_port());
     let mut request = cluster.login(PROVIDERS, "writer");
     request["name"] = "calculator".into();

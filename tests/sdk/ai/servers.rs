@@ -37,8 +37,9 @@ pub fn card(name: &str, version: &str) -> Value {
 /// The backend endpoints of an MCP server, as `address:port/path`.
 pub fn endpoints(server: &Value) -> Vec<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let one = |it: &Value| format!("{}:{}{}", text(&it["address"]), it["port"], text(&it["path"]));
-    server["backendEndpoints"].as_array().into_iter().flatten().map(one).collect()
+    let format_endpoint =
+        |it: &Value| format!("{}:{}{}", text(&it["address"]), it["port"], text(&it["path"]));
+    server["backendEndpoints"].as_array().into_iter().flatten().map(format_endpoint).collect()
 }
 
 /// Two processes of one SDK. Their resources are named after it.
@@ -144,7 +145,7 @@ impl<'a> Clients<'a> {
         consumer.ai_until("getAgentCard", json!([name, "", ""]), |it| it["url"] == agent);
     }
 
-    pub fn endpoints_leave_with_their_provider(self) {
+    pub fn check_endpoints_removed_with_provider(self) {
         let Self { name, provider, mut consumer, .. } = self;
         drop(provider);
         consumer.ai_until("getMcpServer", json!([name, null]), |it| endpoints(it).is_empty());

@@ -15,7 +15,6 @@ impl SdkDriver {
         driver
     }
 
-    /// Calls a method of the AI client, which must succeed.
     pub fn ai(&mut self, method: &str, args: Value) -> Value {
         self.call_ok("ai", json!({"method": method, "args": args}))
     }

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::{POLL_INTERVAL, SdkDriver, TIMEOUT};
 use nacre_testkit::server::Server;
 
-/// The group of every config here.
 pub const GROUP: &str = "JUDGED";
 
 impl SdkDriver {
@@ -19,7 +18,6 @@ impl SdkDriver {
         driver
     }
 
-    /// Starts a Java SDK and its config client with the classes of a plugin.
     pub fn connect_config_with_plugin(sdk: &str, server: &Server, classes: &Path) -> Self {
         let mut driver = Self::start_with_classes(sdk, classes);
         driver.call_ok("connect_config", json!({"server": server.address()}));
@@ -67,7 +65,6 @@ impl SdkDriver {
         }
     }
 
-    /// The content that the SDK gets now.
     pub fn get(&mut self, data_id: &str) -> Option<String> {
         self.call_ok("get", key_request(data_id)).as_str().map(str::to_owned)
     }
@@ -112,8 +109,8 @@ impl SdkDriver {
     pub fn wait_content(&mut self, data_id: &str, content: Option<&str>) {
         let what = format!("{content:?} of {data_id}");
         let read = |line: &Value| {
-            let mine = line["event"] == "config" && line["data_id"] == data_id;
-            mine.then(|| line["content"].as_str().map(str::to_owned))
+            let is_match = line["event"] == "config" && line["data_id"] == data_id;
+            is_match.then(|| line["content"].as_str().map(str::to_owned))
         };
         self.wait_event(&what, read, &content.map(str::to_owned));
     }
@@ -122,8 +119,8 @@ impl SdkDriver {
     pub fn wait_change(&mut self, data_id: &str, change: &str) {
         let what = format!("{change} of {data_id}");
         let read = |line: &Value| {
-            let mine = line["event"] == "fuzzy" && line["data_id"] == data_id;
-            mine.then(|| line["change"].as_str().unwrap_or_default().to_owned())
+            let is_match = line["event"] == "fuzzy" && line["data_id"] == data_id;
+            is_match.then(|| line["change"].as_str().unwrap_or_default().to_owned())
         };
         self.wait_event(&what, read, &change.to_owned());
     }

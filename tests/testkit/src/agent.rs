@@ -29,7 +29,7 @@ socketserver.ThreadingTCPServer(('127.0.0.1', int(sys.argv[1])), Handler).serve_
 pub struct Home {
     directory: Directory,
     pub environment: Vec<(&'static str, String)>,
-    /// A command that runs the agent.
+    /// A command prefix that the agent runs under.
     pub wrapper: Vec<&'static str>,
 }
 
@@ -148,7 +148,7 @@ impl Agent {
 
     /// Waits for the exit, and returns the log.
     #[track_caller]
-    pub fn exits(&mut self, code: i32) -> String {
+    pub fn assert_exit(&mut self, code: i32) -> String {
         assert_eq!(self.wait(), Some(code));
         self.log()
     }
@@ -205,9 +205,9 @@ impl Drop for Agent {
             eprintln!("--- agent log ---\n{}", self.log());
         }
         // SIGKILL would leave the child running.
-        let began = Instant::now();
+        let started_at = Instant::now();
         while matches!(self.child.try_wait(), Ok(None)) {
-            self.signal(if began.elapsed() < WAIT { Signal::TERM } else { Signal::KILL });
+            self.signal(if started_at.elapsed() < WAIT { Signal::TERM } else { Signal::KILL });
             std::thread::sleep(POLL_INTERVAL);
         }
     }

@@ -10,7 +10,7 @@ use crate::wait::WAIT;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hmac::{Hmac, Mac};
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::{config, events, lock, naming};
@@ -27,13 +27,12 @@ pub struct Node {
 }
 
 impl Node {
-    /// The arguments that every such node needs.
     pub fn arguments() -> Vec<String> {
         let key = format!("nacos.core.auth.plugin.nacos.token.secret.key={}", STANDARD.encode(KEY));
         ["-D", "nacos.core.auth.enabled=true", "-D", &key].map(str::to_owned).into()
     }
 
-    /// `more` are further arguments, such as those of a database.
+    /// `more` holds extra arguments, such as database settings.
     pub fn start(more: &[String]) -> Self {
         let arguments = [&Self::arguments(), more].concat();
         let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
@@ -79,14 +78,14 @@ impl Node {
 
     /// Calls a method of the typed API on a service or config of namespace `dev`. Every new method
     /// needs its request here.
-    pub fn typed(&self, path: &str, (group, name): (&str, &str), token: &str) -> Messages<()> {
+    pub fn typed(&self, path: &str, (group, name): (&str, &str), token: &str) -> GrpcStream<()> {
         let [namespace, group, name] = ["dev", group, name].map(str::to_owned);
         let key = config::Key { namespace, group, data_id: name };
         let config::Key { namespace, group, data_id: name } = key.clone();
         let service = naming::Service { namespace: namespace.clone(), group: group.clone(), name };
         let (key, service) = (Some(key), Some(service));
         let (address, fields) = (self.server.grpc_address(), [("accesstoken", token)]);
-        let mut call = Messages::open(address, path, &fields, WAIT).expect("a stream");
+        let mut call = GrpcStream::open(address, path, &fields, WAIT).expect("a stream");
         match path.rsplit('/').next().expect("a method") {
             "RegisterInstance" | "DeregisterInstance" | "RenewLease" | "HoldInstance" => {
                 let ip = "127.0.0.9".to_owned();
@@ -130,8 +129,8 @@ impl Node {
     }
 }
 
-fn send(call: &mut Messages<()>, request: &impl Message) {
-    call.send(request).and_then(|()| call.end()).expect("send");
+fn send(call: &mut GrpcStream<()>, request: &impl Message) {
+    call.send(request).and_then(|()| call.half_close()).expect("send");
 }
 
 pub fn call(client: &Client, kind: &str, body: &Value, token: &str) -> Value {

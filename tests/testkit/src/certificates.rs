@@ -3,7 +3,7 @@
 use crate::server::{Directory, binary};
 use std::process::Command;
 
-/// The keys of the gRPC port begin with this.
+/// The prefix of the gRPC port's TLS settings.
 const GRPC: &str = "nacos.remote.server.rpc.tls";
 
 pub struct Certificates(Directory);
@@ -12,9 +12,9 @@ impl Certificates {
     /// Generates a CA, and certificates signed by it for `localhost` and a client.
     pub fn generate() -> Self {
         let home = Directory::new("tls");
-        let made = Command::new(binary()).arg("tls").arg(home.path().join("made")).output();
-        let made = made.expect("run nacre tls");
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        let output = Command::new(binary()).arg("tls").arg(home.path().join("made")).output();
+        let output = output.expect("run nacre tls");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Self(home)
     }
 

@@ -50,8 +50,8 @@ pub struct Engine {
     home: PathBuf,
     port: u16,
     child: Option<Child>,
-    /// Further arguments of the server.
-    more: Vec<String>,
+    /// Extra arguments of the server.
+    extra_args: Vec<String>,
 }
 
 impl Engine {
@@ -63,7 +63,7 @@ impl Engine {
             Kind::MariaDb => &["mariadbd", "mariadb-install-db", "mariadb"],
             Kind::PostgreSql => &["postgres", "initdb", "psql"],
         };
-        if let Some(missing) = needed.iter().find(|name| find(name).is_none()) {
+        if let Some(missing) = needed.iter().find(|name| find_program(name).is_none()) {
             crate::skip::skipped(&format!("no {missing}"));
             return None;
         }
@@ -77,10 +77,11 @@ impl Engine {
         if is_root() {
             chown(&home, Some(NOBODY), Some(NOBODY)).expect("give it to the server");
         }
-        let mut engine = Self { kind, home, port: free_port(), child: None, more: Vec::new() };
+        let mut engine =
+            Self { kind, home, port: free_port(), child: None, extra_args: Vec::new() };
         engine.init_data_dir();
         engine.start_again();
-        engine.make_database();
+        engine.create_database();
         Some(engine)
     }
 
@@ -157,17 +158,21 @@ impl Engine {
                 ("postgres", arguments)
             }
         };
-        let of_kind: &[&str] =
+        let kind_options: &[&str] =
             if self.kind == Kind::MariaDb && is_mysql() { &MYSQL_OPTIONS } else { &[] };
         until("the database answers", || {
-            let ended = |child: &mut Child| child.try_wait().expect("look at it").is_some();
+            let has_exited = |child: &mut Child| child.try_wait().expect("look at it").is_some();
             // PostgreSQL fails to start while processes of the killed server remain.
-            if self.child.as_mut().is_none_or(ended) {
+            if self.child.as_mut().is_none_or(has_exited) {
                 let path = self.home.join("log");
                 let log = fs::File::options().create(true).append(true).open(path);
                 let log = log.expect("open its log");
                 let mut command = self.command(program);
-                command.args(&arguments).args(of_kind).args(&self.more).stdin(Stdio::null());
+                command
+                    .args(&arguments)
+                    .args(kind_options)
+                    .args(&self.extra_args)
+                    .stdin(Stdio::null());
                 command.stdout(log.try_clone().expect("share the log")).stderr(log);
                 self.child = Some(command.spawn().expect("start the database"));
             }
@@ -177,18 +182,18 @@ impl Engine {
 
     /// Restarts the server with a certificate for 127.0.0.1. Returns the path of the CA file.
     pub fn enable_tls(&mut self) -> String {
-        let made = self.home.join("certificates");
-        let output = Command::new(binary()).arg("tls").arg(&made).output();
+        let dir = self.home.join("certificates");
+        let output = Command::new(binary()).arg("tls").arg(&dir).output();
         assert!(output.expect("run nacre tls").status.success());
         if is_root() {
             // The key must be owned by the user that reads it.
-            for file in [&made, &made.join("server.pem"), &made.join("server-key.pem")] {
+            for file in [&dir, &dir.join("server.pem"), &dir.join("server-key.pem")] {
                 chown(file, Some(NOBODY), Some(NOBODY)).expect("give it to the server");
             }
         }
-        let path = |name: &str| made.join(name).display().to_string();
+        let path = |name: &str| dir.join(name).display().to_string();
         let (certificate, key) = (path("server.pem"), path("server-key.pem"));
-        self.more = match self.kind {
+        self.extra_args = match self.kind {
             Kind::MariaDb => vec![format!("--ssl-cert={certificate}"), format!("--ssl-key={key}")],
             Kind::PostgreSql => {
                 let files = [format!("ssl_cert_file={certificate}"), format!("ssl_key_file={key}")];
@@ -201,7 +206,7 @@ impl Engine {
         path("authority.pem")
     }
 
-    fn make_database(&self) {
+    fn create_database(&self) {
         let statements: &[&str] = match self.kind {
             Kind::MariaDb => &[
                 "CREATE DATABASE nacos",
@@ -229,7 +234,7 @@ impl Engine {
         self.sql(&fs::read_to_string(file).expect("read the schema"));
     }
 
-    /// SIGKILL: no orderly stop.
+    /// Sends SIGKILL.
     pub fn kill(&mut self) {
         let Some(mut child) = self.child.take() else { return };
         child.kill().expect("kill the database");
@@ -257,7 +262,7 @@ impl Engine {
         session
     }
 
-    /// All tables with their rows, as statements that [`Engine::sql`] restores them with.
+    /// Dumps all tables as statements that [`Engine::sql`] can restore.
     pub fn dump(&self) -> String {
         let (home, port) = (self.home.display().to_string(), self.port.to_string());
         let output = match self.kind {
@@ -300,8 +305,8 @@ impl Engine {
             Kind::PostgreSql => {
                 let user = if database.is_empty() { "postgres" } else { "nacos" };
                 let fixed = ["-X", "-q", "-A", "-t", "-F", "\t", "-v", "ON_ERROR_STOP=1"];
-                let place = ["-h", &home, "-p", &port, "-U", user, user];
-                ("psql", [&fixed[..], &place].concat())
+                let connection = ["-h", &home, "-p", &port, "-U", user, user];
+                ("psql", [&fixed[..], &connection].concat())
             }
         };
         let mut command = self.command(program);
@@ -312,7 +317,7 @@ impl Engine {
     fn statements(&self, database: &str, statements: &str) -> Result<Vec<String>, String> {
         let mut child = self.client(database).spawn().expect("run the command line");
         let mut input = child.stdin.take().expect("its input");
-        // It may end before it has read everything.
+        // The client may exit before reading all input.
         let _ = input.write_all(statements.as_bytes());
         drop(input);
         let output = child.wait_with_output().expect("its output");
@@ -330,13 +335,13 @@ impl Engine {
         }
     }
 
-    /// The setting for its URL, with these parameters.
+    /// The `db.url.0` setting, with these URL parameters.
     pub fn url(&self, parameters: &str) -> String {
-        let place = format!("{}://127.0.0.1:{}/nacos", self.platform(), self.port);
-        format!("db.url.0=jdbc:{place}?{parameters}")
+        let base_url = format!("{}://127.0.0.1:{}/nacos", self.platform(), self.port);
+        format!("db.url.0=jdbc:{base_url}?{parameters}")
     }
 
-    /// The parameter of the URL for a `socketTimeout`.
+    /// The `socketTimeout` URL parameter, in the driver's unit.
     pub fn socket_timeout(&self, seconds: u32) -> String {
         format!(
             "socketTimeout={}",
@@ -364,7 +369,7 @@ impl Engine {
     }
 
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(find(program).expect("looked for before"));
+        let mut command = Command::new(find_program(program).expect("looked for before"));
         command.current_dir(&self.home).env("HOME", &self.home);
         if is_root() {
             command.uid(NOBODY).gid(NOBODY);
@@ -414,11 +419,10 @@ impl Drop for Engine {
 }
 
 fn is_root() -> bool {
-    fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0)
+    fs::metadata("/proc/self").is_ok_and(|metadata| metadata.uid() == 0)
 }
 
-/// The path of a command.
-fn find(program: &str) -> Option<PathBuf> {
+fn find_program(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut dirs: Vec<PathBuf> = std::env::var_os(MYSQL).into_iter().map(Into::into).collect();
     dirs.extend(std::env::split_paths(&path));

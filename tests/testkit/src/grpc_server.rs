@@ -31,7 +31,6 @@ pub struct GrpcServer {
 }
 
 impl GrpcServer {
-    /// Listens on a loopback port.
     pub fn on_port(
         port: u16,
         handler: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,

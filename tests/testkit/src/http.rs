@@ -29,7 +29,7 @@ pub use ureq::Error;
 const EAGER_BYTES_MAX: usize = 64 * 1024;
 /// The part of a body that a failure message shows.
 const DEBUG_BYTES_MAX: usize = 2_000;
-/// Header lines of a message that the mock server or a raw connection parses.
+/// The maximum number of headers that the mock server or a raw connection parses.
 const HEADERS_MAX: usize = 128;
 /// Everything but the unreserved characters of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -177,7 +177,6 @@ fn config(timeout: Duration) -> ConfigBuilder<AgentScope> {
         .timeout_recv_body(timeout)
 }
 
-/// A request that has not been sent yet.
 #[must_use]
 pub struct Request {
     agent: Agent,
@@ -197,7 +196,6 @@ impl Request {
         headers.iter().fold(self, |this, (name, value)| this.header(name.as_ref(), value.as_ref()))
     }
 
-    /// Appends parameters to the query.
     pub fn query(mut self, fields: &[(&str, &str)]) -> Self {
         if !fields.is_empty() {
             self.url.push(if self.url.contains('?') { '&' } else { '?' });
@@ -258,7 +256,6 @@ fn encode(fields: &[(&str, &str)]) -> String {
     pairs.collect::<Vec<_>>().join("&")
 }
 
-/// A complete response.
 #[derive(Clone)]
 pub struct Response {
     pub status: u16,
@@ -277,7 +274,6 @@ impl Response {
         std::str::from_utf8(&self.body).expect("a UTF-8 body")
     }
 
-    /// The body, with invalid UTF-8 replaced.
     pub fn text_lossy(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
     }

@@ -1,4 +1,5 @@
-//! A server with only the state machines, on blocking sockets: one thread for each connection.
+//! An HTTP/2 server that drives the protocol state machines on blocking sockets, with one thread
+//! per connection.
 
 mod messages;
 mod test_service;

@@ -12,7 +12,7 @@ pub struct Nodes {
     pub nodes: Vec<Server>,
     /// Holds the secret.
     home: Directory,
-    /// Further settings of all nodes.
+    /// Extra settings of all nodes.
     settings: Vec<String>,
     /// The binary that new nodes run.
     binary: PathBuf,
@@ -59,20 +59,20 @@ impl Nodes {
         all
     }
 
-    /// Starts a new cluster whose members come from an address server at port `at`. `list` first
-    /// receives the member list.
-    pub fn with_address_server(count: usize, at: u16, list: impl FnOnce(String)) -> Self {
+    /// Starts a new cluster whose members come from an address server at `server_port`. `list`
+    /// first receives the member list.
+    pub fn with_address_server(count: usize, server_port: u16, list: impl FnOnce(String)) -> Self {
         let home = Directory::new("cluster");
         write_secret(&home, "a secret that all of them know");
         let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         list(ports.iter().map(|port| format!("127.0.0.1:{port}\n")).collect());
         let secret = format!("nacre.cluster.secret.file={}", home.path().join("secret").display());
-        let at = format!("address.server.port={at}");
+        let server_port = format!("address.server.port={server_port}");
         let settings = [
             "nacos.core.member.lookup.type=address-server",
             "address.server.domain=127.0.0.1",
             "nacos.core.address-server.retry=1",
-            &at,
+            &server_port,
             &secret,
         ];
         let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", *setting]).collect();
@@ -101,12 +101,12 @@ impl Nodes {
         Server::spawn_as(self.binary.clone(), port, &arguments)
     }
 
-    /// Changes the file with the secret.
+    /// Replaces the cluster secret file.
     pub fn set_secret(&self, text: &str) {
         write_secret(&self.home, text);
     }
 
-    /// A naming client after its setup.
+    /// A connected naming client.
     pub fn client(&self, node: usize) -> Client {
         let address = self.nodes[node].grpc_address();
         let mut client = Client::connect(address, Profile::default()).expect("connect");

@@ -5,7 +5,6 @@
 
 use std::path::{Path, PathBuf};
 
-/// The root of the repository.
 pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the repository root")
 }

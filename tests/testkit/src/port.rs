@@ -14,16 +14,14 @@ pub struct Port {
 }
 
 impl Port {
-    /// A closed port.
     pub fn closed() -> Self {
-        let held = shared_socket();
-        bind(&held, &SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
-        let address = getsockname(&held).expect("its address");
+        let reservation = shared_socket();
+        bind(&reservation, &SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
+        let address = getsockname(&reservation).expect("its address");
         let address = SocketAddr::try_from(address).expect("an address of IPv4");
-        Self { _reservation: held, address, listener: None }
+        Self { _reservation: reservation, address, listener: None }
     }
 
-    /// An open port.
     pub fn open() -> Self {
         let mut port = Self::closed();
         port.set_open(true);

@@ -36,8 +36,8 @@ fn prepare(dir: &str, name: &str) -> bool {
 
 /// Runs a tool to its end; returns whether it succeeded, and its output.
 pub fn run(tool: &str, arguments: &[&str]) -> (bool, String) {
-    let ours = repository().join("target/tools").join(tool);
-    let program = if ours.exists() { ours } else { PathBuf::from(tool) };
+    let local = repository().join("target/tools").join(tool);
+    let program = if local.exists() { local } else { PathBuf::from(tool) };
     let output = Command::new("timeout")
         .arg(TOOL_SECONDS_MAX)
         .arg(program)

@@ -44,7 +44,6 @@ pub struct Server {
     home: Directory,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    /// The binary to run.
     binary: PathBuf,
 }
 
@@ -87,7 +86,11 @@ impl Server {
 
     /// Removes a setting for the next starts.
     pub fn remove_setting(&mut self, key: &str) {
-        let at = self.arguments.iter().position(|of| of.starts_with(key)).expect("a setting");
+        let at = self
+            .arguments
+            .iter()
+            .position(|argument| argument.starts_with(key))
+            .expect("a setting");
         self.arguments.drain(at - 1..=at);
     }
 
@@ -96,20 +99,20 @@ impl Server {
         self.binary = binary;
     }
 
-    /// Waits until it serves.
+    /// Waits until the server is ready.
     pub fn wait(&mut self) {
         if let Err(reason) = self.wait_until_serving() {
             panic!("{reason}\n{}", self.log_tail());
         }
     }
 
-    /// SIGKILL: no orderly stop, no flush.
+    /// Sends SIGKILL: no graceful shutdown, no flush.
     pub fn kill(&mut self) {
         self.child.kill().expect("kill the server");
         self.child.wait().expect("reap the server");
     }
 
-    /// Starts it again on the same ports and data after [`Server::kill`].
+    /// Restarts the server on the same ports and data after [`Server::kill`].
     pub fn start_again(&mut self) {
         self.respawn();
         self.wait();
@@ -120,7 +123,7 @@ impl Server {
         self.arguments.extend(more.iter().map(|text| (*text).to_owned()));
     }
 
-    /// Starts it again without waiting until it serves.
+    /// Restarts the server without waiting until it is ready.
     pub fn respawn(&mut self) {
         let (home, arguments) = (&self.home, &self.arguments);
         self.child = spawn(&self.binary, self.http_port, home, arguments, &self.environment);
@@ -133,13 +136,13 @@ impl Server {
         assert!(sent.success(), "the server is there to be stopped");
     }
 
-    /// Its exit status after at most `timeout`; `None` if it still runs.
+    /// The exit status; `None` if the server still runs after `timeout`.
     pub fn wait_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
         let deadline = Instant::now() + timeout;
         loop {
-            let ended = self.child.try_wait().expect("look at the server");
-            if ended.is_some() || Instant::now() >= deadline {
-                return ended;
+            let status = self.child.try_wait().expect("look at the server");
+            if status.is_some() || Instant::now() >= deadline {
+                return status;
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -151,12 +154,10 @@ impl Server {
         self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
     }
 
-    /// The process id, for signals and `/proc`.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Resident memory in bytes.
     pub fn rss_bytes(&self) -> u64 {
         self.memory("VmRSS:")
     }
@@ -167,25 +168,23 @@ impl Server {
         self.memory("RssAnon:")
     }
 
-    /// Peak resident memory in bytes.
     pub fn peak_bytes(&self) -> u64 {
         self.memory("VmHWM:")
     }
 
-    fn memory(&self, what: &str) -> u64 {
+    fn memory(&self, field: &str) -> u64 {
         let path = format!("/proc/{}/status", self.pid());
         let status = fs::read_to_string(path).expect("the server's status");
-        let line = status.lines().find(|line| line.starts_with(what)).expect(what);
+        let line = status.lines().find(|line| line.starts_with(field)).expect(field);
         let kib = line.split_whitespace().nth(1).and_then(|text| text.parse::<u64>().ok());
         kib.expect("a number of KiB") * 1_024
     }
 
-    /// Its directory, which contains `data` and `log`.
+    /// The server's directory, which contains `data` and `log`.
     pub fn home(&self) -> &PathBuf {
         self.home.path()
     }
 
-    /// The HTTP port on 127.0.0.1.
     pub fn http_port(&self) -> u16 {
         self.http_port
     }
@@ -195,7 +194,6 @@ impl Server {
         format!("127.0.0.1:{}", self.http_port)
     }
 
-    /// The gRPC address.
     pub fn grpc_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.http_port + GRPC_PORT_OFFSET))
     }
@@ -214,7 +212,7 @@ impl Server {
         Err(format!("the server did not serve within {START_TIMEOUT:?}"))
     }
 
-    /// Everything that the server has written.
+    /// The server's stdout and stderr.
     pub fn log(&self) -> String {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
@@ -245,9 +243,9 @@ pub struct Directory(std::sync::Arc<RemoveOnDrop>);
 struct RemoveOnDrop(PathBuf);
 
 impl Directory {
-    pub fn new(what: &str) -> Self {
+    pub fn new(prefix: &str) -> Self {
         let number = NEXT_DIRECTORY.fetch_add(1, Ordering::Relaxed);
-        let name = format!("{what}-{}-{number}", std::process::id());
+        let name = format!("{prefix}-{}-{number}", std::process::id());
         let path = paths::temporary().join(name);
         // A killed test process with the same id may have left it behind.
         let _ = fs::remove_dir_all(&path);
@@ -313,7 +311,7 @@ fn spawn(
 /// An HTTP port whose gRPC and peer ports are free as well. Each call returns a new one. No other
 /// test process gets it, so a killed server can restart on its ports.
 pub fn free_port() -> u16 {
-    let first = own_ports();
+    let first = reserved_port_base();
     for _ in 0..PORTS {
         let port = first + 2 * (NEXT_PORT.fetch_add(1, Ordering::Relaxed) % PORTS);
         if [0, GRPC_PORT_OFFSET, GRPC_PORT_OFFSET + 1].iter().all(|offset| is_free(port + offset)) {
@@ -341,7 +339,7 @@ pub fn try_lock(name: &str) -> Option<UnixListener> {
 }
 
 /// The first of this process's HTTP ports. Waits while other test processes hold all ranges.
-fn own_ports() -> u16 {
+fn reserved_port_base() -> u16 {
     static OWN: OnceLock<(u16, UnixListener)> = OnceLock::new();
     let take = || loop {
         // The gRPC ports lie between the ranges.
@@ -354,7 +352,6 @@ fn own_ports() -> u16 {
     OWN.get_or_init(take).0
 }
 
-/// Whether the readiness path returns 200.
 fn is_ready(http_port: u16) -> bool {
     // This path works with any context path, and when legacy paths are disabled.
     let path = "/v3/console/health/readiness";

@@ -42,7 +42,7 @@ impl Testbed {
         settings.push(format!("nacre.cluster.secret.file={}", secret.display()));
         let mut bed = Self { nodes: Vec::new(), network: Network::new(), settings, home };
         let all: Vec<usize> = (0..count).map(|_| bed.add_node()).collect();
-        all.iter().for_each(|&node| bed.set_list(node, &all));
+        all.iter().for_each(|&node| bed.set_member_list(node, &all));
         bed
     }
 
@@ -71,7 +71,7 @@ impl Testbed {
     }
 
     /// Sets the member list for the next starts of `node` to the current addresses of `members`.
-    pub fn set_list(&mut self, node: usize, members: &[usize]) {
+    pub fn set_member_list(&mut self, node: usize, members: &[usize]) {
         self.nodes[node].list = self.addresses(members);
     }
 
@@ -182,11 +182,11 @@ pub fn wait_for<T, E: std::fmt::Display>(
     what: &str,
     mut attempt: impl FnMut() -> Result<T, E>,
 ) -> T {
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         match attempt() {
             Ok(value) => return value,
-            Err(error) if began.elapsed() > DEADLINE => {
+            Err(error) if started_at.elapsed() > DEADLINE => {
                 panic!("timed out waiting for {what}: {error}")
             }
             Err(_) => std::thread::sleep(POLL_INTERVAL),
@@ -203,8 +203,8 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 /// Runs `assertion` repeatedly for `period`, to check that something does not happen. A slow
 /// machine makes this check weaker, but cannot make it fail.
 pub fn throughout(period: Duration, mut assertion: impl FnMut()) {
-    let began = Instant::now();
-    while began.elapsed() < period {
+    let started_at = Instant::now();
+    while started_at.elapsed() < period {
         std::thread::sleep(POLL_INTERVAL);
         assertion();
     }

@@ -28,7 +28,7 @@ fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
 
 /// Like [`call`], with an encoded message and an access token.
 pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what: &str) {
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).expect(what);
+    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).expect(what);
     let timeout = if token.is_empty() { "100m" } else { "2S" };
     let block = header_block_with(path, &[("grpc-timeout", timeout), ("accesstoken", token)]);
     let mut bytes = Vec::new();
@@ -173,9 +173,9 @@ pub fn recorded() -> BTreeMap<(String, String), Value> {
                 *body.pointer_mut(pointer).unwrap() = IP.into();
             }
             let key = (sample["type"].as_str().unwrap().to_owned(), body["type"].to_string());
-            let known = largest.entry(key).or_default();
-            if pointers(&body).len() >= pointers(known).len() {
-                *known = body;
+            let current = largest.entry(key).or_default();
+            if pointers(&body).len() >= pointers(current).len() {
+                *current = body;
             }
         }
     }
@@ -190,12 +190,12 @@ pub fn pointers(value: &Value) -> Vec<String> {
         Value::Array(items) => items.first().map(|first| ("0", first)).into_iter().collect(),
         _ => Vec::new(),
     };
-    let of_child = |(key, child): (&str, &Value)| {
-        let own = format!("/{}", key.replace('~', "~0").replace('/', "~1"));
-        let below: Vec<_> = pointers(child).iter().map(|it| format!("{own}{it}")).collect();
-        below.into_iter().chain([own])
+    let child_pointers = |(key, child): (&str, &Value)| {
+        let pointer = format!("/{}", key.replace('~', "~0").replace('/', "~1"));
+        let nested: Vec<_> = pointers(child).iter().map(|it| format!("{pointer}{it}")).collect();
+        nested.into_iter().chain([pointer])
     };
-    children.into_iter().flat_map(of_child).collect()
+    children.into_iter().flat_map(child_pointers).collect()
 }
 
 fn json_values(recorded: &Value, values: &mut Values) -> Vec<Value> {
@@ -248,8 +248,8 @@ fn every_field_of_nacos_requests_takes_boundary_values() {
                 };
                 let sender = client_as(server, profile);
                 let sent = sender.call_raw(kind, body.to_string().as_bytes(), &headers);
-                let is_answered = matches!(sent, Ok(_) | Err(ClientError::Grpc { .. }));
-                assert!(is_answered, "{kind} from {}: {sent:?}", abbreviated(&text));
+                let has_response = matches!(sent, Ok(_) | Err(ClientError::Grpc { .. }));
+                assert!(has_response, "{kind} from {}: {sent:?}", abbreviated(&text));
             }
         }
         requests

@@ -93,7 +93,7 @@ pub fn request(path: &str, parameters: &[&Parameter]) -> (String, String, String
     }
 }
 
-/// Creates what the requests name, so that handlers get past their lookups.
+/// Creates the objects that the requests name, so that handlers get past their lookups.
 pub fn create_objects(http: &mut RawConnection, token: &str) {
     let end = format!("content=x&ip={IP}&port=1&accessToken={token}");
     for group in [NAME, "DEFAULT_GROUP"] {
@@ -107,8 +107,8 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
     let (mut http, mut requests) = (RawConnection::connect(server), 0);
     for (path, operations) in document["paths"].as_object().expect("paths") {
         // The console's AI routes have the same handlers as the admin API's.
-        let twin = path.replace("/v3/console/ai/", "/v3/admin/ai/");
-        if twin != *path && document["paths"].get(&twin).is_some() {
+        let admin_path = path.replace("/v3/console/ai/", "/v3/admin/ai/");
+        if admin_path != *path && document["paths"].get(&admin_path).is_some() {
             continue;
         }
         let operations = operations.as_object().expect("operations").iter();

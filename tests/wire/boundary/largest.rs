@@ -78,8 +78,9 @@ fn every_http_route_survives_its_largest_request() {
         for method in methods(route.verb) {
             let operation = &document["paths"][route.path][method.to_ascii_lowercase()];
             let handler = (std::ptr::from_ref(route.operation), method);
-            let is_twin = handlers.contains(&handler) || route.path.starts_with("/v3/console/ai/");
-            if !operation["responses"]["200"].is_object() || is_twin && !is_complete {
+            let is_duplicate =
+                handlers.contains(&handler) || route.path.starts_with("/v3/console/ai/");
+            if !operation["responses"]["200"].is_object() || is_duplicate && !is_complete {
                 continue;
             }
             handlers.push(handler);
@@ -166,7 +167,7 @@ fn every_typed_method_survives_its_largest_request() {
     assert_alive(&node);
 }
 
-/// JSON texts to put in the place of a recorded value.
+/// Large JSON values that replace a recorded value.
 fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
     let members = |count| (0..count).map(|key| format!(r#""{key:x}":0"#)).collect::<Vec<_>>();
     let list = |item: String| format!("[{}]", vec![item; LIST_ITEMS].join(","));
@@ -194,10 +195,12 @@ fn every_nacos_request_survives_its_largest_form() {
                 let body = body.to_string().replace(r#""PLACEHOLDER""#, &value);
                 let client = node.client("naming");
                 for token in ["", &guest, &admin] {
-                    let answer = client.call_raw(&kind, body.as_bytes(), &[("accessToken", token)]);
-                    let answer = answer.unwrap_or_else(|error| panic!("{kind} {pointer}: {error}"));
+                    let response =
+                        client.call_raw(&kind, body.as_bytes(), &[("accessToken", token)]);
+                    let response =
+                        response.unwrap_or_else(|error| panic!("{kind} {pointer}: {error}"));
                     // A request without credentials is denied before it is parsed.
-                    assert!(!token.is_empty() || outcome(&answer).2 == 403, "{kind} {pointer}");
+                    assert!(!token.is_empty() || outcome(&response).2 == 403, "{kind} {pointer}");
                     requests += 1;
                 }
             }

@@ -98,7 +98,7 @@ fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
     let sizes = [10, 10_000].map(|count| {
         let service = service(&format!("s{count}"));
         let instances: Vec<_> = (1..=count).map(|port| instance("10.0.0.1", port, &[])).collect();
-        provider.batch(&service, &instances).unwrap();
+        provider.batch_register(&service, &instances).unwrap();
         let mut connection = Streams::connect(&server);
         connection.open(SUBSCRIBE, &request(&service.name));
         let mut next = || connection.next::<SubscribeResponse>().1;
@@ -125,14 +125,14 @@ fn a_change_beyond_the_log_is_a_full_list_and_deltas_resume() {
     let server = super::server(&[]);
     let (provider, service) = (client(&server), service("s"));
     let at = |ip| (1..=100).map(|port| instance(ip, port, &[])).collect::<Vec<_>>();
-    provider.batch(&service, &at("10.0.0.1")).unwrap();
+    provider.batch_register(&service, &at("10.0.0.1")).unwrap();
     let mut subscriber = Subscriber::new(&server, request("s"));
     subscriber.assert_converges(&server);
-    provider.batch(&service, &at("10.0.0.2")).unwrap();
+    provider.batch_register(&service, &at("10.0.0.2")).unwrap();
     subscriber.assert_converges(&server);
     until_metric(&server, OVERFLOWS, 1.0);
     assert_eq!(subscriber.deltas, 0);
-    provider.batch(&service, &at("10.0.0.2")[1..]).unwrap();
+    provider.batch_register(&service, &at("10.0.0.2")[1..]).unwrap();
     subscriber.assert_converges(&server);
     assert_eq!(subscriber.deltas, 1);
 }
@@ -168,7 +168,9 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
         for step in 0..60 {
             let provider = random.below(providers.len() as u64) as usize;
             match random.below(20) {
-                _ if step == 0 => providers[0].batch(&service, &[random_instance(random)]).unwrap(),
+                _ if step == 0 => {
+                    providers[0].batch_register(&service, &[random_instance(random)]).unwrap()
+                }
                 0 => providers[provider] = client(&server),
                 1 => subscribers[random.below(5) as usize].reconnect(&server),
                 2 | 3 => {
@@ -178,7 +180,7 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
                 _ => {
                     let batch: Vec<_> =
                         (0..=random.below(6)).map(|_| random_instance(random)).collect();
-                    providers[provider].batch(&service, &batch).unwrap();
+                    providers[provider].batch_register(&service, &batch).unwrap();
                 }
             }
             for (index, subscriber) in subscribers.iter_mut().enumerate() {

@@ -25,7 +25,7 @@ pub struct Streams {
 
 impl Streams {
     pub fn connect(server: &Server) -> Self {
-        let peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+        let peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
         Self { peer, buffers: Vec::new(), uncredited: HashMap::new(), has_unlimited_credit: false }
     }
 

@@ -58,7 +58,7 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
 
 /// Together the updates exceed the send backlog limit of one connection.
 #[test]
-fn the_watchers_of_one_connection_take_turns() {
+fn watchers_on_one_connection_all_get_large_updates() {
     let (server, latest) = (limited_server(), content(2, MB));
     let mut connection = watchers(&server, 40);
     for content in [&content(1, MB), &latest] {
@@ -79,7 +79,7 @@ fn subscribers_with_different_filters_wait_for_memory() {
     let (provider, padding) = (client(&server), "x".repeat(900));
     let batch: Vec<_> =
         (1..=1_000).map(|port| instance("10.0.0.1", port, &[("p", &padding)])).collect();
-    provider.batch(&service("s"), &batch).unwrap();
+    provider.batch_register(&service("s"), &batch).unwrap();
     let mut connections: Vec<_> = (0..60).map(|_| Streams::connect(&server)).collect();
     for (number, connection) in connections.iter_mut().enumerate() {
         let request = SubscribeRequest {
@@ -96,7 +96,7 @@ fn subscribers_with_different_filters_wait_for_memory() {
     });
 }
 
-/// What 1.x clients do when their long polls return.
+/// Models 1.x clients, which fetch the config when their long polls return.
 #[test]
 fn http_readers_share_a_large_config() {
     let (server, content) = (limited_server(), content(1, 8 * MB));

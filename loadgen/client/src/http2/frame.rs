@@ -3,7 +3,6 @@
 /// The connection preface of a client (RFC 9113, 3.4).
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Bytes of a frame head.
 pub const HEAD_BYTES: usize = 9;
 
 /// The largest frame that is accepted: the initial value of the protocol, which is never changed
@@ -55,20 +54,17 @@ pub struct Head {
 }
 
 impl Head {
-    /// Reads a head.
     pub fn parse(bytes: &[u8; HEAD_BYTES]) -> Self {
         let len = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;
         let stream = u32::from_be_bytes([bytes[5], bytes[6], bytes[7], bytes[8]]) & 0x7fff_ffff;
         Self { len, kind: bytes[3], flags: bytes[4], stream }
     }
 
-    /// Whether a flag is set.
     pub fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 }
 
-/// Appends a frame head.
 pub fn put_head(len: usize, kind: u8, flags: u8, stream: u32, out: &mut Vec<u8>) {
     debug_assert!(len < 1 << 24);
     let [_, a, b, c] = (len as u32).to_be_bytes();
@@ -76,13 +72,11 @@ pub fn put_head(len: usize, kind: u8, flags: u8, stream: u32, out: &mut Vec<u8>)
     out.extend_from_slice(&[a, b, c, kind, flags, d, e, f, g]);
 }
 
-/// Appends a whole frame.
 pub fn put_frame(kind: u8, flags: u8, stream: u32, payload: &[u8], out: &mut Vec<u8>) {
     put_head(payload.len(), kind, flags, stream, out);
     out.extend_from_slice(payload);
 }
 
-/// Appends a SETTINGS frame.
 pub fn put_settings(settings: &[(u16, u32)], out: &mut Vec<u8>) {
     put_head(settings.len() * 6, kind::SETTINGS, 0, 0, out);
     for (id, value) in settings {
@@ -121,7 +115,7 @@ pub fn settings(payload: &[u8]) -> impl Iterator<Item = (u16, u32)> {
 }
 
 /// The 31-bit number at the start of a payload: a window increment or a last stream id.
-pub fn number(payload: &[u8]) -> Option<u32> {
+pub fn read_u31(payload: &[u8]) -> Option<u32> {
     let bytes = payload.first_chunk::<4>()?;
     Some(u32::from_be_bytes(*bytes) & 0x7fff_ffff)
 }

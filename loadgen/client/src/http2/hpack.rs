@@ -21,7 +21,6 @@ const POOL_FIELDS_MAX: usize = 4_096;
 /// header.
 const INTEGER_BYTES_MAX: u32 = 4;
 
-/// One header field.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Field {
     pub name: Vec<u8>,
@@ -31,12 +30,12 @@ pub struct Field {
 /// Dynamic-table entries that all connections to a server share. An idle connection then needs one
 /// pointer per entry.
 #[derive(Debug, Default)]
-pub struct Pool(HashSet<Arc<Field>>);
+pub struct FieldPool(HashSet<Arc<Field>>);
 
-impl Pool {
-    fn share(&mut self, field: Field) -> Arc<Field> {
-        if let Some(known) = self.0.get(&field) {
-            return known.clone();
+impl FieldPool {
+    fn intern(&mut self, field: Field) -> Arc<Field> {
+        if let Some(existing) = self.0.get(&field) {
+            return existing.clone();
         }
         let field = Arc::new(field);
         if self.0.len() < POOL_FIELDS_MAX {
@@ -77,14 +76,14 @@ impl Decoder {
     pub fn decode(
         &mut self,
         block: &[u8],
-        pool: &mut Pool,
-        mut each: impl FnMut(&[u8], &[u8]),
+        pool: &mut FieldPool,
+        mut on_field: impl FnMut(&[u8], &[u8]),
     ) -> Result<(), HpackError> {
         let mut input = Input(block);
         while let Some(&first) = input.0.first() {
             if first & 0x80 != 0 {
                 let index = input.integer(7)?;
-                self.field(index, |name, value| each(name, value))?;
+                self.field(index, |name, value| on_field(name, value))?;
             } else if first & 0xe0 == 0x20 {
                 let size = input.integer(5)?;
                 if size > TABLE_BYTES {
@@ -95,7 +94,7 @@ impl Decoder {
             } else {
                 let indexed = first & 0xc0 == 0x40;
                 let field = self.literal(&mut input, if indexed { 6 } else { 4 })?;
-                each(&field.name, &field.value);
+                on_field(&field.name, &field.value);
                 if indexed {
                     self.insert(field, pool);
                 }
@@ -117,28 +116,28 @@ impl Decoder {
         Ok(Field { name, value: input.string()? })
     }
 
-    fn field(&self, index: usize, each: impl FnOnce(&[u8], &[u8])) -> Result<(), HpackError> {
+    fn field(&self, index: usize, on_field: impl FnOnce(&[u8], &[u8])) -> Result<(), HpackError> {
         if let Some((name, value)) = index.checked_sub(1).and_then(|at| table::STATIC.get(at)) {
-            each(name.as_bytes(), value.as_bytes());
+            on_field(name.as_bytes(), value.as_bytes());
             return Ok(());
         }
         let back = index.checked_sub(table::STATIC.len()).filter(|back| *back > 0);
         let at = back.and_then(|back| self.entries.len().checked_sub(back));
         let entry = at.map(|at| &self.entries[at]).ok_or(HpackError("no such index"))?;
-        each(&entry.name, &entry.value);
+        on_field(&entry.name, &entry.value);
         Ok(())
     }
 
-    fn insert(&mut self, field: Field, pool: &mut Pool) {
+    fn insert(&mut self, field: Field, pool: &mut FieldPool) {
         let bytes = field_bytes(&field) as u32;
         self.evict(bytes);
         if bytes <= self.bytes_max {
             self.bytes += bytes;
-            self.entries.push(pool.share(field));
+            self.entries.push(pool.intern(field));
         }
     }
 
-    /// Removes the oldest entries until `needed` more bytes fit.
+    /// Removes the oldest entries until `required_permission` more bytes fit.
     fn evict(&mut self, needed: u32) {
         let mut evicted = 0;
         while self.bytes + needed > self.bytes_max && evicted < self.entries.len() {
@@ -180,39 +179,38 @@ impl Input<'_> {
     }
 
     fn string(&mut self) -> Result<Vec<u8>, HpackError> {
-        let packed = self.0.first().is_some_and(|first| first & 0x80 != 0);
+        let is_huffman = self.0.first().is_some_and(|first| first & 0x80 != 0);
         let len = self.integer(7)?;
         let (text, rest) =
             self.0.split_at_checked(len).ok_or(HpackError("ends inside a string"))?;
         self.0 = rest;
-        if packed {
+        if is_huffman {
             return huffman::decode(text).ok_or(HpackError("bad Huffman code"));
         }
         Ok(text.to_vec())
     }
 }
 
-/// Whether the peer stores a field in its dynamic table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keep {
+pub enum Indexing {
     /// Literal with incremental indexing: enters the dynamic table.
-    Index,
+    Incremental,
     /// Literal without indexing.
-    Forget,
+    Without,
 }
 
 /// Appends a field: one byte if the static table has it; otherwise a literal whose name is an index
 /// if the static table has that. Without Huffman coding, as in Java.
-pub fn put_field(name: &str, value: &str, keep: Keep, out: &mut Vec<u8>) {
-    let named = |(known, _): &(&str, &str)| *known == name;
-    if let Some(at) = table::STATIC.iter().position(|known| *known == (name, value)) {
+pub fn put_field(name: &str, value: &str, indexing: Indexing, out: &mut Vec<u8>) {
+    let has_name = |(entry, _): &(&str, &str)| *entry == name;
+    if let Some(at) = table::STATIC.iter().position(|entry| *entry == (name, value)) {
         put_integer(at + 1, 7, 0x80, out);
         return;
     }
-    let index = table::STATIC.iter().position(named).map_or(0, |at| at + 1);
-    match keep {
-        Keep::Index => put_integer(index, 6, 0x40, out),
-        Keep::Forget => put_integer(index, 4, 0, out),
+    let index = table::STATIC.iter().position(has_name).map_or(0, |at| at + 1);
+    match indexing {
+        Indexing::Incremental => put_integer(index, 6, 0x40, out),
+        Indexing::Without => put_integer(index, 4, 0, out),
     }
     if index == 0 {
         put_string(name, out);
@@ -259,9 +257,12 @@ fn put_integer(value: usize, prefix: u8, pattern: u8, out: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    fn all(decoder: &mut Decoder, block: &[u8]) -> Result<Vec<(String, String)>, HpackError> {
+    fn decode_all(
+        decoder: &mut Decoder,
+        block: &[u8],
+    ) -> Result<Vec<(String, String)>, HpackError> {
         let mut fields = Vec::new();
-        decoder.decode(block, &mut Pool::default(), |name, value| {
+        decoder.decode(block, &mut FieldPool::default(), |name, value| {
             fields.push((
                 String::from_utf8_lossy(name).into_owned(),
                 String::from_utf8_lossy(value).into_owned(),
@@ -286,29 +287,29 @@ mod tests {
         let date = "Mon, 21 Oct 2013 20:13:21 GMT";
         let location = "https://www.example.com";
         let common = [("cache-control", "private"), ("date", date), ("location", location)];
-        let mut wanted = vec![(":status", "302")];
-        wanted.extend(common);
-        assert_eq!(all(&mut decoder, &first), Ok(pairs(&wanted)));
+        let mut expected = vec![(":status", "302")];
+        expected.extend(common);
+        assert_eq!(decode_all(&mut decoder, &first), Ok(pairs(&expected)));
         assert_eq!(decoder.bytes, 222);
         // C.6.2: 307 evicts 302; everything else is indexed.
         let second = [0x48, 0x83, 0x64, 0x0e, 0xff, 0xc1, 0xc0, 0xbf];
-        wanted[0] = (":status", "307");
-        assert_eq!(all(&mut decoder, &second), Ok(pairs(&wanted)));
+        expected[0] = (":status", "307");
+        assert_eq!(decode_all(&mut decoder, &second), Ok(pairs(&expected)));
         assert_eq!(decoder.bytes, 222);
     }
 
     #[test]
     fn fields_round_trip() {
         let mut block = Vec::new();
-        put_field(":method", "POST", Keep::Index, &mut block);
-        put_field(":path", "/Request/request", Keep::Index, &mut block);
-        put_field("te", "trailers", Keep::Index, &mut block);
-        put_field("x-once", &"v".repeat(300), Keep::Forget, &mut block);
+        put_field(":method", "POST", Indexing::Incremental, &mut block);
+        put_field(":path", "/Request/request", Indexing::Incremental, &mut block);
+        put_field("te", "trailers", Indexing::Incremental, &mut block);
+        put_field("x-once", &"v".repeat(300), Indexing::Without, &mut block);
         put_dynamic(0, &mut block);
         put_dynamic(1, &mut block);
         let mut decoder = Decoder::default();
         let long = "v".repeat(300);
-        let wanted = [
+        let expected = [
             (":method", "POST"),
             (":path", "/Request/request"),
             ("te", "trailers"),
@@ -316,7 +317,7 @@ mod tests {
             ("te", "trailers"),
             (":path", "/Request/request"),
         ];
-        assert_eq!(all(&mut decoder, &block), Ok(pairs(&wanted)));
+        assert_eq!(decode_all(&mut decoder, &block), Ok(pairs(&expected)));
     }
 
     #[test]
@@ -332,29 +333,29 @@ mod tests {
             &[0x40, 0x81, 0x00, 0x00],                // Huffman padding of zeros
             &[0x40, 0x84, 0xff, 0xff, 0xff, 0xff, 0], // EOS in a string
         ] {
-            assert!(all(&mut decoder, block).is_err(), "{block:02x?}");
+            assert!(decode_all(&mut decoder, block).is_err(), "{block:02x?}");
         }
     }
 
     #[test]
     fn a_size_update_to_zero_empties_the_table() {
         let mut block = Vec::new();
-        put_field("a", "b", Keep::Index, &mut block);
+        put_field("a", "b", Indexing::Incremental, &mut block);
         put_size_update(0, &mut block);
         let mut decoder = Decoder::default();
-        assert!(all(&mut decoder, &block).is_ok());
+        assert!(decode_all(&mut decoder, &block).is_ok());
         assert!(decoder.entries.is_empty() && decoder.bytes == 0);
         let mut again = Vec::new();
-        put_field("a", "b", Keep::Index, &mut again);
+        put_field("a", "b", Indexing::Incremental, &mut again);
         put_dynamic(0, &mut again);
-        assert!(all(&mut decoder, &again).is_err(), "an entry over the size is not kept");
+        assert!(decode_all(&mut decoder, &again).is_err(), "an entry over the size is not kept");
     }
 
     #[test]
     fn the_pool_shares_equal_fields() {
-        let mut pool = Pool::default();
+        let mut pool = FieldPool::default();
         let mut block = Vec::new();
-        put_field("grpc-status", "0", Keep::Index, &mut block);
+        put_field("grpc-status", "0", Indexing::Incremental, &mut block);
         let (mut one, mut two) = (Decoder::default(), Decoder::default());
         one.decode(&block, &mut pool, |_, _| {}).unwrap();
         two.decode(&block, &mut pool, |_, _| {}).unwrap();

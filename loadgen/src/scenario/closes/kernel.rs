@@ -23,9 +23,8 @@ const STATES: [&str; 12] = [
 
 /// States that are not counted as connections: a TIME_WAIT has no socket, and the kernel removes it
 /// after a minute.
-const NO_CONNECTION: [&str; 2] = ["listening", "time wait"];
+const IGNORED_STATES: [&str; 2] = ["listening", "time wait"];
 
-/// A snapshot of kernel resource usage.
 #[derive(Debug, Default)]
 pub(super) struct ResourceUsage {
     /// The server's connections by state.
@@ -81,7 +80,7 @@ fn states(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
         };
         let state = usize::from_str_radix(state, 16).ok().and_then(|at| at.checked_sub(1));
         let state = state.and_then(|at| STATES.get(at)).copied().unwrap_or("unknown");
-        if local.ends_with(&suffix) && !NO_CONNECTION.contains(&state) {
+        if local.ends_with(&suffix) && !IGNORED_STATES.contains(&state) {
             *states.entry(state).or_default() += 1;
         }
     }

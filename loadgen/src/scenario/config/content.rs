@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 /// Number of digits of the sequence number, which comes first.
 const SEQUENCE_DIGITS: usize = 12;
 
-/// The text that fills the rest.
 const PADDING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-=";
 
 /// Number of cached contents. Listeners alternate between a config's previous and current one.
@@ -23,13 +22,12 @@ pub(super) struct Contents {
     recent: RefCell<VecDeque<CachedContent>>,
 }
 
-/// A content and its md5.
 #[derive(Debug, Clone)]
 struct CachedContent {
     config: usize,
     sequence: u64,
     text: String,
-    sum: String,
+    md5: String,
 }
 
 impl Contents {
@@ -47,12 +45,17 @@ impl Contents {
         text
     }
 
-    pub(super) fn sum(&self, config: usize, sequence: u64) -> String {
-        self.with(config, sequence, |cached| cached.sum.clone())
+    pub(super) fn md5_hex(&self, config: usize, sequence: u64) -> String {
+        self.with_content(config, sequence, |cached| cached.md5.clone())
     }
 
     /// Calls `f` with a content, which is created unless it is cached.
-    fn with<T>(&self, config: usize, sequence: u64, f: impl FnOnce(&CachedContent) -> T) -> T {
+    fn with_content<T>(
+        &self,
+        config: usize,
+        sequence: u64,
+        f: impl FnOnce(&CachedContent) -> T,
+    ) -> T {
         let mut recent = self.recent.borrow_mut();
         if let Some(cached) =
             recent.iter().find(|it| it.config == config && it.sequence == sequence)
@@ -62,19 +65,19 @@ impl Contents {
         let text = self.text(config, sequence);
         let sum = self.md5.hex(text.as_bytes());
         recent.truncate(RECENT_MAX - 1);
-        recent.push_front(CachedContent { config, sequence, text, sum });
+        recent.push_front(CachedContent { config, sequence, text, md5: sum });
         f(&recent[0])
     }
 
     /// The sequence number of a content, if every byte and the md5 are correct.
-    pub(super) fn read(&self, config: usize, text: &str, md5: &str) -> Result<u64, String> {
+    pub(super) fn verify(&self, config: usize, text: &str, md5: &str) -> Result<u64, String> {
         let digits = text.get(..SEQUENCE_DIGITS).and_then(|digits| digits.parse().ok());
         let sequence = digits.ok_or_else(|| "not a content of this run".to_owned())?;
-        self.with(config, sequence, |cached| {
+        self.with_content(config, sequence, |cached| {
             if text != cached.text {
                 return Err(format!("content {sequence} of config {config} is not as published"));
             }
-            if md5 != cached.sum {
+            if md5 != cached.md5 {
                 return Err(format!("md5 {md5} of content {sequence} of config {config} is wrong"));
             }
             Ok(sequence)
@@ -90,14 +93,14 @@ mod tests {
     fn any_difference_in_content_or_md5_is_detected() {
         for bytes in [0, 14, 100, 1_024] {
             let contents = Contents::new(bytes);
-            let (text, sum) = (contents.text(3, 71), contents.sum(3, 71));
+            let (text, sum) = (contents.text(3, 71), contents.md5_hex(3, 71));
             assert!(text.len() == bytes.max(15), "{}", text.len());
-            assert_eq!(contents.read(3, &text, &sum), Ok(71));
-            assert!(contents.read(4, &text, &sum).is_err());
-            assert!(contents.read(3, &text, &contents.sum(3, 72)).is_err());
-            assert!(contents.read(3, &text[..text.len() - 1], &sum).is_err());
-            assert!(contents.read(3, "", "").is_err());
-            assert_eq!(contents.read(3, &text, &sum), Ok(71), "whatever was looked at before");
+            assert_eq!(contents.verify(3, &text, &sum), Ok(71));
+            assert!(contents.verify(4, &text, &sum).is_err());
+            assert!(contents.verify(3, &text, &contents.md5_hex(3, 72)).is_err());
+            assert!(contents.verify(3, &text[..text.len() - 1], &sum).is_err());
+            assert!(contents.verify(3, "", "").is_err());
+            assert_eq!(contents.verify(3, &text, &sum), Ok(71), "whatever was looked at before");
         }
     }
 }

@@ -29,20 +29,20 @@ struct Listener {
     sequence: u32,
     phase: Phase,
     /// A notification arrived during a listen request, so another one must follow.
-    again: bool,
+    needs_relisten: bool,
 }
 
 const _: () = assert!(size_of::<Listener>() == 8);
 
 /// A change that some listeners have not received yet.
 #[derive(Debug)]
-struct Pending {
+struct PendingChange {
     started_ns: u64,
     sequence: u64,
     acked: bool,
     notified: Vec<bool>,
     received: Vec<bool>,
-    left: usize,
+    remaining: usize,
     /// Listeners that have neither been notified nor found the change with a listen request.
     unaware: usize,
 }
@@ -57,23 +57,24 @@ pub(super) struct Delivery {
 /// The state of all listeners, and the newest version of each config.
 #[derive(Debug)]
 pub(super) struct Listeners {
-    each: usize,
+    per_client: usize,
     clients: usize,
     configs: usize,
     listeners: Vec<Listener>,
     /// The newest sequence number of each config.
     newest: Vec<u32>,
-    pending: HashMap<usize, Pending>,
+    pending: HashMap<usize, PendingChange>,
 }
 
 impl Listeners {
-    pub(super) fn new(clients: usize, each: usize, configs: usize) -> Self {
-        let listener = Listener { sequence: NO_CONTENT, phase: Phase::Listening, again: false };
+    pub(super) fn new(clients: usize, per_client: usize, configs: usize) -> Self {
+        let listener =
+            Listener { sequence: NO_CONTENT, phase: Phase::Listening, needs_relisten: false };
         Self {
-            each,
+            per_client,
             clients,
             configs,
-            listeners: vec![listener; clients * each],
+            listeners: vec![listener; clients * per_client],
             newest: vec![0; configs],
             pending: HashMap::new(),
         }
@@ -81,21 +82,21 @@ impl Listeners {
 
     /// The config of a client's listener `at`.
     pub(super) fn config(&self, client: usize, at: usize) -> usize {
-        (client * self.each + at) % self.configs
+        (client * self.per_client + at) % self.configs
     }
 
     /// The index of a config among those of a client.
     pub(super) fn find(&self, client: usize, config: usize) -> Option<usize> {
-        (0..self.each).find(|at| self.config(client, *at) == config)
+        (0..self.per_client).find(|at| self.config(client, *at) == config)
     }
 
     /// The index of a client among the listeners of a config.
     fn rank(&self, client: usize, at: usize) -> usize {
-        (client * self.each + at) / self.configs
+        (client * self.per_client + at) / self.configs
     }
 
     fn listeners_of(&self, config: usize) -> usize {
-        (self.clients * self.each).saturating_sub(config).div_ceil(self.configs)
+        (self.clients * self.per_client).saturating_sub(config).div_ceil(self.configs)
     }
 
     /// The sequence number of a config's next content; `None` while some listeners still lack the
@@ -111,7 +112,15 @@ impl Listeners {
         let left = self.listeners_of(config);
         let (notified, received) = (vec![false; left], vec![false; left]);
         let (acked, unaware) = (false, left);
-        let pending = Pending { started_ns, sequence, acked, notified, received, left, unaware };
+        let pending = PendingChange {
+            started_ns,
+            sequence,
+            acked,
+            notified,
+            received,
+            remaining: left,
+            unaware,
+        };
         self.pending.insert(config, pending);
     }
 
@@ -119,7 +128,7 @@ impl Listeners {
     pub(super) fn on_published(&mut self, config: usize) {
         if let Some(pending) = self.pending.get_mut(&config) {
             pending.acked = true;
-            if pending.left == 0 {
+            if pending.remaining == 0 {
                 self.pending.remove(&config);
             }
         }
@@ -136,9 +145,9 @@ impl Listeners {
             pending.unaware -= 1;
             Delivery { started_ns: pending.started_ns, was_last: pending.unaware == 0 }
         });
-        let listener = &mut self.listeners[client * self.each + at];
+        let listener = &mut self.listeners[client * self.per_client + at];
         if listener.phase != Phase::Idle {
-            listener.again = true;
+            listener.needs_relisten = true;
             return (Step::Idle, delivery);
         }
         (listener.listen(), delivery)
@@ -146,12 +155,12 @@ impl Listeners {
 
     /// Handles the response to a listen request: whether there is a newer content.
     pub(super) fn on_listen_response(&mut self, client: usize, at: usize, differs: bool) -> Step {
-        let listener = &mut self.listeners[client * self.each + at];
+        let listener = &mut self.listeners[client * self.per_client + at];
         if differs {
             listener.phase = Phase::Querying;
             return Step::Query;
         }
-        if std::mem::take(&mut listener.again) {
+        if std::mem::take(&mut listener.needs_relisten) {
             return listener.listen();
         }
         listener.phase = Phase::Idle;
@@ -167,7 +176,7 @@ impl Listeners {
         sequence: Option<u64>,
     ) -> (Step, Option<Delivery>) {
         let (config, rank) = (self.config(client, at), self.rank(client, at));
-        let listener = &mut self.listeners[client * self.each + at];
+        let listener = &mut self.listeners[client * self.per_client + at];
         let Some(sequence) = sequence else {
             listener.phase = Phase::Idle;
             return (Step::Idle, None);
@@ -181,9 +190,9 @@ impl Listeners {
         if sequence < pending.sequence || std::mem::replace(&mut pending.received[rank], true) {
             return None;
         }
-        pending.left -= 1;
+        pending.remaining -= 1;
         pending.unaware -= usize::from(!pending.notified[rank]);
-        let (started_ns, was_last) = (pending.started_ns, pending.left == 0);
+        let (started_ns, was_last) = (pending.started_ns, pending.remaining == 0);
         if was_last && pending.acked {
             self.pending.remove(&config);
         }
@@ -193,7 +202,7 @@ impl Listeners {
     /// The low 16 bits of the sequence number that a client has. Zero if it has none, since no
     /// sequence number is lower.
     pub(super) fn last_seen(&self, client: usize, at: usize) -> u16 {
-        match self.listeners[client * self.each + at].sequence {
+        match self.listeners[client * self.per_client + at].sequence {
             NO_CONTENT => 0,
             sequence => sequence as u16,
         }
@@ -201,14 +210,14 @@ impl Listeners {
 
     /// The number of listeners that lack the newest content, among clients that are still
     /// connected.
-    pub(super) fn behind(&self, mut is_connected: impl FnMut(u32) -> bool) -> usize {
+    pub(super) fn count_stale(&self, mut is_connected: impl FnMut(u32) -> bool) -> usize {
         let mut behind = 0;
         for client in 0..self.clients {
             let wrong = |at: &usize| {
                 let newest = self.newest[self.config(client, *at)];
-                self.listeners[client * self.each + at].sequence != newest
+                self.listeners[client * self.per_client + at].sequence != newest
             };
-            let count = (0..self.each).filter(wrong).count();
+            let count = (0..self.per_client).filter(wrong).count();
             behind += if count > 0 && is_connected(client as u32) { count } else { 0 };
         }
         behind
@@ -229,14 +238,14 @@ mod tests {
     #[test]
     fn listener_repeats_until_it_is_up_to_date() {
         let mut all = Listeners::new(1, 1, 1);
-        assert_eq!(all.behind(|_| true), 1);
+        assert_eq!(all.count_stale(|_| true), 1);
         assert_eq!(all.on_listen_response(0, 0, true), Step::Query);
         let (step, delivery) = all.on_query_response(0, 0, Some(0));
         assert_eq!((step, delivery), (Step::Listen(Some(0)), None));
         assert_eq!(all.on_listen_response(0, 0, false), Step::Idle);
-        assert_eq!(all.behind(|_| true), 0);
+        assert_eq!(all.count_stale(|_| true), 0);
         all.begin(0, all.next_sequence(0).unwrap(), 70);
-        assert_eq!((all.next_sequence(0), all.behind(|_| true)), (None, 1));
+        assert_eq!((all.next_sequence(0), all.count_stale(|_| true)), (None, 1));
         let delivery = Some(Delivery { started_ns: 70, was_last: true });
         assert_eq!(all.on_notify(0, 0), (Step::Listen(Some(0)), delivery));
         assert_eq!(all.on_notify(0, 0), (Step::Idle, None), "already asking");
@@ -257,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn last_notification_ignores_listeners_that_already_know() {
+    fn last_notification_ignores_up_to_date_listeners() {
         let mut all = Listeners::new(3, 1, 1);
         (0..3).for_each(|client| assert_eq!(all.on_listen_response(client, 0, false), Step::Idle));
         all.begin(0, 1, 70);
@@ -291,10 +300,10 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_query_leaves_the_listener_behind() {
+    fn failed_query_leaves_listener_stale() {
         let mut all = Listeners::new(2, 1, 1);
         all.on_listen_response(0, 0, true);
         assert_eq!(all.on_query_response(0, 0, None), (Step::Idle, None));
-        assert_eq!(all.behind(|client| client == 0), 1);
+        assert_eq!(all.count_stale(|client| client == 0), 1);
     }
 }

@@ -1,7 +1,7 @@
 //! Config requests and responses of a client (`grpc-protocol.md` 11.3), as in Java.
 
 use crate::session::Script;
-use nacre_proto::client::{Map, Named};
+use nacre_proto::client::{Map, NamedMessage};
 use serde::{Deserialize, Serialize};
 
 const GROUP: &str = "DEFAULT_GROUP";
@@ -10,13 +10,12 @@ const TENANT: &str = "public";
 /// Number of digits of a config's number in its name.
 const NUMBER_DIGITS: usize = 7;
 
-/// The name of a config of a run.
 pub(in crate::scenario) fn data_id(run: &str, config: usize) -> String {
     format!("{run}-{config:0NUMBER_DIGITS$}")
 }
 
 /// The config's number in a name, if the name belongs to a run.
-pub(super) fn number(data_id: &str) -> Option<usize> {
+pub(super) fn config_number(data_id: &str) -> Option<usize> {
     data_id.get(data_id.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()
 }
 
@@ -47,7 +46,7 @@ macro_rules! requests {
             module: String,
         }
 
-        impl Named for $name {
+        impl NamedMessage for $name {
             const NAME: &'static str = stringify!($name);
         }
     )*};
@@ -71,14 +70,14 @@ requests! {
     }
     ConfigBatchListenRequest {
         listen: bool,
-        config_listen_contexts: Vec<Context>,
+        config_listen_contexts: Vec<ListenContext>,
     }
 }
 
 /// The version of one config that a client has.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Context {
+struct ListenContext {
     #[serde(flatten)]
     key: Key,
     md5: String,
@@ -113,7 +112,8 @@ pub(super) fn remove(run: &str, config: usize) -> Vec<u8> {
 
 /// A listen request for several configs, each with the md5 that the client has.
 pub(super) fn listen(run: &str, configs: impl IntoIterator<Item = (usize, String)>) -> Vec<u8> {
-    let contexts = configs.into_iter().map(|(at, md5)| Context { key: Key::new(run, at), md5 });
+    let contexts =
+        configs.into_iter().map(|(at, md5)| ListenContext { key: Key::new(run, at), md5 });
     Script::message(&ConfigBatchListenRequest {
         listen: true,
         config_listen_contexts: contexts.collect(),
@@ -122,14 +122,12 @@ pub(super) fn listen(run: &str, configs: impl IntoIterator<Item = (usize, String
     })
 }
 
-/// The response to [`listen`].
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ListenResponse {
     pub(super) changed_configs: Vec<Key>,
 }
 
-/// The response to [`query`].
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct QueryResponse {
@@ -171,7 +169,7 @@ mod tests {
             "configListenContexts": [context]});
         let listened = listen("r", [(7, "c32a".to_owned())]);
         assert_eq!(body(&listened, "ConfigBatchListenRequest"), expected);
-        assert_eq!(number(&data_id("r", 7)), Some(7));
-        assert_eq!(number("7"), None);
+        assert_eq!(config_number(&data_id("r", 7)), Some(7));
+        assert_eq!(config_number("7"), None);
     }
 }

@@ -1,11 +1,11 @@
 //! `fanout` on the h2 driver: a task per subscriber.
 
-use super::audience::{Audience, STALL_TIMEOUT};
+use super::subscribers::{STALL_TIMEOUT, Subscribers};
 use super::{Plan, WARMUP_CHANGES};
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection, barrier, timeout};
 use crate::report::Report;
-use crate::scenario::{Costs, Target, feed, report_losses};
+use crate::scenario::{CostSnapshot, Target, feed, report_losses};
 use crate::session::Script;
 use crate::team::{self, Team};
 use bytes::Bytes;
@@ -20,12 +20,12 @@ struct Publisher<'a> {
     plan: &'a Plan,
     team: &'a Team,
     connection: Connection,
-    audience: &'a RefCell<Audience>,
+    subscribers: &'a RefCell<Subscribers>,
 }
 
 pub(super) fn run(
     plan: &Plan,
-    audience: Audience,
+    audience: Subscribers,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<()> {
@@ -34,9 +34,9 @@ pub(super) fn run(
     h2_driver::block_on(target, async {
         let mut publisher = None;
         if team.is_leader() {
-            let connection = Connection::nacos(target.address, |_| {}).await?;
+            let connection = Connection::open_nacos(target.address, |_| {}).await?;
             publisher
-                .insert(Publisher { plan, team, connection, audience: &audience })
+                .insert(Publisher { plan, team, connection, subscribers: &audience })
                 .publish(0)
                 .await?;
         }
@@ -50,16 +50,16 @@ pub(super) fn run(
         }
         barrier(team).await?;
         sleep(plan.quiet).await;
-        audience.borrow_mut().measure(plan, team.now_ns());
+        audience.borrow_mut().start_measurement(plan, team.now_ns());
         barrier(team).await?;
-        let before = Costs::at(server, team.now_ns())?;
+        let before = CostSnapshot::at(server, team.now_ns())?;
         if let Some(publisher) = &publisher
-            && let Err(error) = publisher.measured_changes().await
+            && let Err(error) = publisher.send_measured_changes().await
         {
             audience.borrow_mut().fail(&error);
         }
         barrier(team).await?;
-        let after = Costs::at(server, team.now_ns())?;
+        let after = CostSnapshot::at(server, team.now_ns())?;
         after.report_server(&before, Some(("push", audience.borrow().pushes_measured)), report);
         after.report_own(&before, report);
         audience.borrow().report(report);
@@ -78,15 +78,16 @@ pub(super) fn run(
 async fn subscribe(
     plan: &Plan,
     target: &Target,
-    audience: &Rc<RefCell<Audience>>,
+    audience: &Rc<RefCell<Subscribers>>,
 ) -> io::Result<Vec<Connection>> {
     let message = Bytes::from(Script::message(&feed::subscribe(&plan.run, 0, true)));
     let mut subscribers = Vec::new();
     for client in (0..plan.subscribers).take_while(|_| !interrupt::is_interrupted()) {
         let (shared, team) = (audience.clone(), target.team.clone());
-        let connection = Connection::nacos(target.node(target.first_node(client)), move |push| {
-            shared.borrow_mut().on_push(client as u32, push, team.now_ns());
-        });
+        let connection =
+            Connection::open_nacos(target.node(target.first_node(client)), move |push| {
+                shared.borrow_mut().on_push(client as u32, push, team.now_ns());
+            });
         let connection = connection.await?;
         let response =
             timeout(STALL_TIMEOUT, "subscribe", connection.call(message.clone())).await?;
@@ -102,11 +103,11 @@ impl Publisher<'_> {
     async fn publish(&self, sequence: u64) -> io::Result<()> {
         let instance = feed::instance(0, sequence, 0);
         let message = Script::message(&feed::register(&self.plan.run, 0, instance));
-        self.audience.borrow_mut().begin(sequence, self.team.now_ns());
+        self.subscribers.borrow_mut().begin_change(sequence, self.team.now_ns());
         let response =
             timeout(STALL_TIMEOUT, "register", self.connection.call(message.into())).await?;
-        self.audience.borrow_mut().on_registered(&response);
-        self.audience.borrow().check_errors()
+        self.subscribers.borrow_mut().on_registered(&response);
+        self.subscribers.borrow().check_errors()
     }
 
     /// Sends a change and waits until every subscriber has it, or none has received it for some
@@ -115,7 +116,7 @@ impl Publisher<'_> {
         self.publish(sequence).await?;
         let mut last_change = (usize::MAX, self.team.now_ns());
         loop {
-            let (waiting, now_ns) = (self.audience.borrow().waiting(), self.team.now_ns());
+            let (waiting, now_ns) = (self.subscribers.borrow().remaining(), self.team.now_ns());
             if waiting != last_change.0 {
                 last_change = (waiting, now_ns);
             }
@@ -123,11 +124,11 @@ impl Publisher<'_> {
             if waiting == 0 || is_stalled || interrupt::is_interrupted() {
                 return Ok(());
             }
-            sleep(team::POLL).await;
+            sleep(team::POLL_INTERVAL).await;
         }
     }
 
-    async fn measured_changes(&self) -> io::Result<()> {
+    async fn send_measured_changes(&self) -> io::Result<()> {
         for change in (1..=self.plan.changes).take_while(|_| !interrupt::is_interrupted()) {
             let next_ns = self.team.now_ns() + self.plan.every.as_nanos() as u64;
             self.broadcast(WARMUP_CHANGES + change).await?;

@@ -86,7 +86,6 @@ impl Session {
         R::decode(response).map_err(io::Error::other)
     }
 
-    /// Waits for the lock.
     pub(super) async fn acquire(&self) -> io::Result<Release> {
         let name = self.name.clone();
         if let Some(lease) = self.etcd_lease {

@@ -19,8 +19,7 @@ const TAG_REQUEST: u32 = 1;
 /// Maximum number of registrations or subscriptions in progress.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// The longest wait of a turn.
-const TURN: Duration = Duration::from_millis(10);
+const TURN_WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// Receives the bodies of the responses and of the pushed lists, with their client and time.
 pub(super) trait Receiver {
@@ -29,7 +28,7 @@ pub(super) trait Receiver {
 
 pub(super) struct Group<R> {
     pub(super) drive: EventLoop,
-    pub(super) events: Events<R>,
+    pub(super) events: EventHandler<R>,
     clients: usize,
     team: Team,
     timeout: Duration,
@@ -37,7 +36,7 @@ pub(super) struct Group<R> {
     health_check: Vec<u8>,
 }
 
-pub(super) struct Events<R> {
+pub(super) struct EventHandler<R> {
     pub(super) receiver: R,
     checker: ResponseChecker,
     keepalive_checker: ResponseChecker,
@@ -61,7 +60,7 @@ impl<R: Receiver> Group<R> {
         Ok(Self {
             keepalives: Schedule::new(plan.keepalive, clients, drive.now_ns()),
             drive,
-            events: Events {
+            events: EventHandler {
                 receiver,
                 checker: ResponseChecker::success(response),
                 keepalive_checker: ResponseChecker::success("HealthCheckResponse"),
@@ -87,12 +86,12 @@ impl<R: Receiver> Group<R> {
     }
 
     pub(super) fn barrier(&mut self) -> io::Result<()> {
-        self.team.clone().barrier(|| self.turn(team::POLL))
+        self.team.clone().barrier(|| self.turn(team::POLL_INTERVAL))
     }
 
     pub(super) fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
         while self.drive.now_ns() < end_ns && !self.drive.is_interrupted() {
-            self.turn(Duration::from_nanos(end_ns - self.drive.now_ns()).min(TURN))?;
+            self.turn(Duration::from_nanos(end_ns - self.drive.now_ns()).min(TURN_WAIT_MAX))?;
         }
         Ok(())
     }
@@ -103,17 +102,17 @@ impl<R: Receiver> Group<R> {
         &mut self,
         mut step: impl FnMut(&mut Self) -> usize,
     ) -> io::Result<usize> {
-        let mut least = (usize::MAX, self.drive.now_ns());
+        let mut best = (usize::MAX, self.drive.now_ns());
         loop {
             let (left, now_ns) = (step(self), self.drive.now_ns());
-            if left < least.0 {
-                least = (left, now_ns);
+            if left < best.0 {
+                best = (left, now_ns);
             }
-            let is_stalled = now_ns - least.1 > self.timeout.as_nanos() as u64;
+            let is_stalled = now_ns - best.1 > self.timeout.as_nanos() as u64;
             if left == 0 || is_stalled || self.drive.is_interrupted() {
                 return Ok(left);
             }
-            self.turn(TURN)?;
+            self.turn(TURN_WAIT_MAX)?;
         }
     }
 
@@ -155,7 +154,7 @@ impl<R: Receiver> Group<R> {
     pub(super) fn report(&self, report: &mut Report) {
         report.count("disconnects", self.drive.lost().0, "disconnects");
         report_lost(&self.drive, report);
-        let Events { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
+        let EventHandler { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
         report_wrong(checker, None, report);
         report_wrong(keepalive_checker, None, report);
         let counts = [(*failed, "calls failed"), (*buffer_full, "calls or acks found no room")];
@@ -163,14 +162,14 @@ impl<R: Receiver> Group<R> {
     }
 }
 
-impl<R> Events<R> {
+impl<R> EventHandler<R> {
     fn end_request(&mut self, client: u32) {
         self.in_flight -= usize::from(std::mem::take(&mut self.calling[client as usize]));
     }
 }
 
-impl<R: Receiver> Scenario for Events<R> {
-    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
+impl<R: Receiver> Scenario for EventHandler<R> {
+    fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
             Event::Response { tag: TAG_KEEPALIVE, message, .. } => {
@@ -199,7 +198,7 @@ impl<R: Receiver> Scenario for Events<R> {
         }
     }
 
-    fn lost(&mut self, client: u32, _now_ns: u64) {
+    fn on_lost(&mut self, client: u32, _now_ns: u64) {
         self.end_request(client);
     }
 }

@@ -5,7 +5,7 @@ use super::group::{Group, Receiver};
 use super::{Deployment, Plan};
 use crate::progress::Progress;
 use crate::report::Report;
-use crate::scenario::{Costs, Target, feed};
+use crate::scenario::{CostSnapshot, Target, feed};
 use crate::session::Script;
 use std::io;
 use std::ops::Range;
@@ -30,7 +30,7 @@ pub(super) fn run(
     group.barrier()?;
     group.barrier()?;
     group.barrier()?;
-    let before = Costs::now(server, &group.drive)?;
+    let before = CostSnapshot::now(server, &group.drive)?;
     let mut progress = Progress::new("instances replaced", 0, instances as u64, before.at_ns);
     let mut due_ns = before.at_ns;
     for first in (0..instances).step_by(plan.batch) {
@@ -51,7 +51,7 @@ pub(super) fn run(
     drop(progress);
     group.barrier()?;
     group.barrier()?;
-    let after = Costs::now(server, &group.drive)?;
+    let after = CostSnapshot::now(server, &group.drive)?;
     let seconds = (after.at_ns - before.at_ns) as f64 / 1e9;
     report.figure("deployment_s", seconds, "first batch to last list", format!("{seconds:.2} s"));
     after.report_server(&before, None, report);

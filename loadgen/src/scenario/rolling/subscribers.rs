@@ -3,20 +3,19 @@
 //!
 //! One node orders all changes, so each of its lists has every instance or its replacement. Nodes
 //! of a cluster replicate independently: a subscription or a disconnect on one may overtake an
-//! earlier registration on another. There, only the loss of a listed live instance is a fault.
+//! earlier registration on another. There, only the loss of a listed live instance is a failure.
 
 use super::group::{Group, Receiver};
 use super::{Deployment, Plan};
 use crate::report::Report;
-use crate::scenario::crowd::oracle::{InstanceList, ListCache};
-use crate::scenario::{Costs, Target, feed, report_counts};
+use crate::scenario::clients::oracle::{InstanceList, ListCache};
+use crate::scenario::{CostSnapshot, Target, feed, report_counts};
 use crate::series::Series;
 use crate::session::Script;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// What a list contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Contents {
     /// Exactly the old instances.
@@ -141,7 +140,7 @@ impl Receiver for Subscribers<'_> {
 }
 
 /// The number of connected subscribers whose last list has other contents.
-fn lacking(group: &Group<Subscribers<'_>>, contents: Contents) -> usize {
+fn count_mismatched(group: &Group<Subscribers<'_>>, contents: Contents) -> usize {
     let all = group.events.receiver.all.iter().zip(0..);
     all.filter(|(it, client)| it.contents != contents && group.drive.is_ready(*client)).count()
 }
@@ -160,17 +159,17 @@ pub(super) fn run(
     group.barrier()?;
     let message = Script::message(&feed::subscribe(&plan.run, 0, true));
     group.call(0..clients, |_| message.clone())?;
-    let wrong_before = group.converge(|group| lacking(group, Contents::Old))?;
+    let wrong_before = group.converge(|group| count_mismatched(group, Contents::Old))?;
     wait_for_idle(&mut group)?;
     group.barrier()?;
     group.events.receiver.lists = 0;
     let traffic = group.drive.traffic();
     group.barrier()?;
-    let before = Costs::now(None, &group.drive)?;
+    let before = CostSnapshot::now(None, &group.drive)?;
     group.barrier()?;
-    group.converge(|group| lacking(group, Contents::New))?;
+    group.converge(|group| count_mismatched(group, Contents::New))?;
     group.barrier()?;
-    Costs::now(None, &group.drive)?.report_own(&before, report);
+    CostSnapshot::now(None, &group.drive)?.report_own(&before, report);
     let received = group.drive.traffic().received_bytes - traffic.received_bytes;
     report.count("received_bytes", received, "bytes received");
     report_counts(&[(wrong_before as u64, "wrong lists before the deployment")], report);
@@ -255,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_loss_of_a_live_instance_is_a_fault_everywhere() {
+    fn losing_live_instance_fails_on_node_and_cluster() {
         for is_cluster in [false, true] {
             // An old instance with and without its replacement, and a new one.
             assert_eq!(check(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));

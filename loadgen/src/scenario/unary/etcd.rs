@@ -3,7 +3,7 @@
 
 use super::{CONTENT_BYTES, Plan};
 use crate::check::ResponseChecker;
-use crate::scenario::feed::{self, Feed, WriteFeed};
+use crate::scenario::feed::{self, RequestSource, WriteRequests};
 
 pub(super) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 pub(super) const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
@@ -22,7 +22,7 @@ const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
 /// Puts that change the run's keys, round-robin.
-pub(super) fn puts(plan: &Plan) -> (Feed, ResponseChecker) {
+pub(super) fn puts(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));
     let message = message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
@@ -30,17 +30,17 @@ pub(super) fn puts(plan: &Plan) -> (Feed, ResponseChecker) {
         Some(&HEADER) => Ok(()),
         _ => Err("a PutResponse without a header".to_owned()),
     };
-    let feed = WriteFeed::from_template(message, &key, plan.services, plan.connections);
-    (Feed::Register(feed), ResponseChecker::raw(Box::new(test)))
+    let feed = WriteRequests::from_template(message, &key, plan.services, plan.connections);
+    (RequestSource::Register(feed), ResponseChecker::raw(Box::new(test)))
 }
 
 /// Reads of one key each.
-pub(super) fn ranges(plan: &Plan) -> (Feed, ResponseChecker) {
+pub(super) fn ranges(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let range = |at| {
         message(&[field(KEY, feed::service_name(&plan.run, at).as_bytes()), SERIALIZABLE.into()])
     };
     (
-        Feed::Cycle((0..plan.services).map(range).collect()),
+        RequestSource::Cycle((0..plan.services).map(range).collect()),
         ResponseChecker::raw(Box::new(has_value)),
     )
 }
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_without_the_value_is_wrong() {
+    fn range_response_without_value_is_rejected() {
         let response = |bytes: usize| {
             let stored = [field(KEY, b"k"), field(STORED_VALUE, &vec![b'x'; bytes])].concat();
             [field(HEADER, &[8, 1]), field(2 << 3 | 2, &stored), COUNT_ONE.into()].concat()

@@ -1,14 +1,14 @@
 //! `unary` on the h2 driver: a task per call in progress.
 
-use super::load::DRAIN;
+use super::load::DRAIN_TIMEOUT;
 use super::{Plan, Request, end_warmup, etcd, measured_feed, preparation};
 use crate::check::ResponseChecker;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
-use crate::scenario::feed::Feed;
+use crate::scenario::feed::RequestSource;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{Costs, Target, report_counts, report_losses, report_wrong};
+use crate::scenario::{CostSnapshot, Target, report_counts, report_losses, report_wrong};
 use crate::series::Series;
 use crate::team::Team;
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use std::time::Duration;
 const IN_FLIGHT_MAX: u64 = 1 << 16;
 
 /// How often the main task checks for the end of a phase.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The preparation fails after this long without a response.
 const PREPARATION_TIMEOUT_NS: u64 = 30_000_000_000;
@@ -40,12 +40,12 @@ struct Load {
 }
 
 struct State {
-    feed: Feed,
+    feed: RequestSource,
     checker: ResponseChecker,
     started: u64,
     finished: u64,
     /// Valid responses.
-    done: u64,
+    succeeded: u64,
     failed: u64,
     first_failure: Option<String>,
     /// Scheduled calls that were omitted because too many were in progress.
@@ -71,7 +71,7 @@ async fn connect(plan: &Plan, target: &Target, request: Request) -> io::Result<R
         connections.push(match request {
             Request::EtcdPut => Connection::open(address, etcd::PUT_PATH).await?,
             Request::EtcdRange => Connection::open(address, etcd::RANGE_PATH).await?,
-            _ => Connection::nacos(address, |_| {}).await?,
+            _ => Connection::open_nacos(address, |_| {}).await?,
         });
     }
     Ok(connections.into())
@@ -91,15 +91,15 @@ async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -
         _ => connections.clone(),
     };
     let load = Load::new(&target.team, &writers, (feed, checker), true, 0..0);
-    load.start_closed_loop(plan.connections, |state, _| !state.feed.is_covered(state.started));
+    load.start_closed_loop(plan.connections, |state, _| !state.feed.all_sent(state.started));
     let mut last_change = (0, target.team.now_ns());
     loop {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
         let (state, now_ns) = (load.state.borrow(), target.team.now_ns());
         if let Some(reason) = state.checker.wrong().1.or(state.first_failure.as_deref()) {
             return Err(io::Error::other(format!("preparing failed: {reason}")));
         }
-        if state.finished == state.started && state.feed.is_covered(state.started) {
+        if state.finished == state.started && state.feed.all_sent(state.started) {
             break;
         }
         if state.finished != last_change.0 {
@@ -137,15 +137,16 @@ async fn measure(
     }
     load.sleep_until(begin_ns).await;
     end_warmup(&mut load.state.borrow_mut().checker, report);
-    let (before, done_before) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
+    let (before, done_before) =
+        (CostSnapshot::at(server, team.now_ns())?, load.state.borrow().succeeded);
     load.sleep_until(end_ns).await;
-    let (after, done) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
+    let (after, done) = (CostSnapshot::at(server, team.now_ns())?, load.state.borrow().succeeded);
     if let Some(pacer) = pacer {
         pacer.await;
     }
-    let drained_ns = team.now_ns() + DRAIN.as_nanos() as u64;
+    let drained_ns = team.now_ns() + DRAIN_TIMEOUT.as_nanos() as u64;
     while load.in_flight() > 0 && team.now_ns() < drained_ns {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
     let state = load.state.borrow();
     after.report_requests(&before, done - done_before, &state.latency, report);
@@ -169,7 +170,7 @@ impl Load {
     fn new(
         team: &Team,
         connections: &Rc<[Connection]>,
-        (feed, checker): (Feed, ResponseChecker),
+        (feed, checker): (RequestSource, ResponseChecker),
         closed_loop: bool,
         window: Range<u64>,
     ) -> Rc<Self> {
@@ -178,7 +179,7 @@ impl Load {
             checker,
             started: 0,
             finished: 0,
-            done: 0,
+            succeeded: 0,
             failed: 0,
             first_failure: None,
             omitted: 0,
@@ -199,12 +200,15 @@ impl Load {
 
     async fn sleep_until(&self, end_ns: u64) {
         while self.team.now_ns() < end_ns && !self.is_stopped() {
-            sleep(Duration::from_nanos(end_ns.saturating_sub(self.team.now_ns())).min(POLL)).await;
+            sleep(
+                Duration::from_nanos(end_ns.saturating_sub(self.team.now_ns())).min(POLL_INTERVAL),
+            )
+            .await;
         }
     }
 
-    /// Starts `tasks` tasks, each of which makes sequential calls while `continues` holds. A task
-    /// ends at its first failed call.
+    /// Starts `tasks` tasks, each of which makes sequential calls while `record_count` holds. A
+    /// task ends at its first failed call.
     fn start_closed_loop(
         self: &Rc<Self>,
         tasks: usize,
@@ -217,7 +221,7 @@ impl Load {
                     let now_ns = load.team.now_ns();
                     let is_due =
                         continues(&load.state.borrow(), now_ns) && !interrupt::is_interrupted();
-                    if !is_due || !load.call(client, load.begin(client), now_ns).await {
+                    if !is_due || !load.call(client, load.next_message(client), now_ns).await {
                         return;
                     }
                 }
@@ -239,14 +243,14 @@ impl Load {
                 continue;
             }
             let (load, client) = (self.clone(), number as usize % self.connections.len());
-            let message = self.begin(client);
+            let message = self.next_message(client);
             spawn_local(async move { load.call(client, message, intended_ns).await }).detach();
             glommio::yield_if_needed().await;
         }
     }
 
     /// Counts a new call and returns its message.
-    fn begin(&self, client: usize) -> Bytes {
+    fn next_message(&self, client: usize) -> Bytes {
         let state = &mut *self.state.borrow_mut();
         state.started += 1;
         Bytes::copy_from_slice(state.feed.next(client as u32, state.started - 1))
@@ -259,7 +263,7 @@ impl Load {
         state.finished += 1;
         match &result {
             Ok(response) => {
-                state.done += u64::from(state.checker.check(response));
+                state.succeeded += u64::from(state.checker.check(response));
                 if self.window.contains(if self.closed_loop { &now_ns } else { &intended_ns }) {
                     state.latency.record(now_ns, now_ns - intended_ns);
                 }

@@ -5,7 +5,7 @@ use crate::check::ResponseChecker;
 use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::push;
 use crate::report::Report;
-use crate::scenario::feed::Feed;
+use crate::scenario::feed::RequestSource;
 use crate::scenario::report_lost;
 use crate::series::Series;
 use crate::session::Event;
@@ -14,7 +14,7 @@ use std::io;
 use std::time::Duration;
 
 /// How long to wait for missing responses after the end.
-pub(super) const DRAIN: Duration = Duration::from_secs(5);
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of scheduled calls that wait for capacity on a connection.
 const BACKLOG_MAX: usize = 1 << 20;
@@ -27,7 +27,6 @@ struct Schedule {
 }
 
 impl Schedule {
-    /// The time of the next call.
     fn due_ns(&self) -> u64 {
         self.from_ns + (u128::from(self.started) * 1_000_000_000 / u128::from(self.rate)) as u64
     }
@@ -49,7 +48,7 @@ impl<'a> Pacer<'a> {
     }
 
     /// Scheduled calls that have not started yet.
-    pub(super) fn late(&self) -> u64 {
+    pub(super) fn backlog_len(&self) -> u64 {
         self.backlog.len() as u64
     }
 
@@ -89,7 +88,7 @@ impl<'a> Pacer<'a> {
         while let Some(&intended_ns) = self.backlog.front() {
             let client = self.next_client as u32;
             self.next_client = (self.next_client + 1) % self.plan.connections;
-            if load.begin(drive, client, intended_ns) {
+            if load.start_call(drive, client, intended_ns) {
                 self.backlog.pop_front();
                 full = 0;
             } else {
@@ -104,14 +103,14 @@ impl<'a> Pacer<'a> {
 
 /// The calls and their results.
 pub(super) struct Load {
-    pub(super) feed: Feed,
+    pub(super) feed: RequestSource,
     pub(super) checker: ResponseChecker,
     closed_loop: bool,
     stopping: bool,
     /// Maximum number of calls to start.
     pub(super) limit: u64,
     started: u64,
-    answered: u64,
+    responded: u64,
     failed: u64,
     first_failure: Option<String>,
     /// The clients whose closed-loop call could not start for lack of capacity.
@@ -120,13 +119,13 @@ pub(super) struct Load {
     /// Latencies in this time span are recorded.
     pub(super) window: (u64, u64),
     /// Valid responses since it was last set to zero.
-    pub(super) done: u64,
+    pub(super) succeeded: u64,
     pub(super) latency: Series,
 }
 
 impl Load {
     /// Takes calls from this feed. In a closed loop each response starts the next call.
-    pub(super) fn new(feed: Feed, checker: ResponseChecker, closed_loop: bool) -> Self {
+    pub(super) fn new(feed: RequestSource, checker: ResponseChecker, closed_loop: bool) -> Self {
         Self {
             feed,
             checker,
@@ -134,20 +133,20 @@ impl Load {
             stopping: false,
             limit: u64::MAX,
             started: 0,
-            answered: 0,
+            responded: 0,
             failed: 0,
             first_failure: None,
             blocked: VecDeque::new(),
             acks_missed: 0,
             window: (u64::MAX, u64::MAX),
-            done: 0,
+            succeeded: 0,
             latency: Series::default(),
         }
     }
 
     /// Whether every message of the feed was sent once. From then on no further call starts.
-    pub(super) fn is_covered(&mut self) -> bool {
-        let covered = self.feed.is_covered(self.started);
+    pub(super) fn all_sent(&mut self) -> bool {
+        let covered = self.feed.all_sent(self.started);
         if covered {
             self.limit = self.limit.min(self.started);
         }
@@ -156,14 +155,14 @@ impl Load {
 
     /// The number of calls that ended, successfully or not.
     pub(super) fn finished(&self) -> u64 {
-        self.answered + self.failed
+        self.responded + self.failed
     }
 
     /// Starts the calls of the closed loop, distributed over the connections.
     pub(super) fn fill(&mut self, drive: &mut EventLoop, connections: usize, in_flight: usize) {
         for at in 0..in_flight {
             let client = (at % connections) as u32;
-            if self.started < self.limit && !self.begin(drive, client, drive.now_ns()) {
+            if self.started < self.limit && !self.start_call(drive, client, drive.now_ns()) {
                 self.blocked.push_back(client);
             }
         }
@@ -173,13 +172,13 @@ impl Load {
     pub(super) fn refill(&mut self, drive: &mut EventLoop) {
         for _ in 0..self.blocked.len() {
             let Some(client) = self.blocked.pop_front() else { return };
-            if self.started < self.limit && !self.begin(drive, client, drive.now_ns()) {
+            if self.started < self.limit && !self.start_call(drive, client, drive.now_ns()) {
                 self.blocked.push_back(client);
             }
         }
     }
 
-    fn begin(&mut self, drive: &mut EventLoop, client: u32, intended_ns: u64) -> bool {
+    fn start_call(&mut self, drive: &mut EventLoop, client: u32, intended_ns: u64) -> bool {
         let started = drive.call(client, self.feed.next(client, self.started), 0, intended_ns);
         self.started += u64::from(started);
         started
@@ -202,7 +201,7 @@ impl Load {
     /// Stops starting calls and waits for those in progress.
     pub(super) fn drain(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         self.stopping = true;
-        let end_ns = drive.now_ns() + DRAIN.as_nanos() as u64;
+        let end_ns = drive.now_ns() + DRAIN_TIMEOUT.as_nanos() as u64;
         while self.finished() < self.started && drive.now_ns() < end_ns && drive.ready() > 0 {
             drive.turn(Duration::from_millis(10), self)?;
         }
@@ -210,7 +209,7 @@ impl Load {
     }
 
     /// Returns an error for any loss during the preparation.
-    pub(super) fn fail_early(&self, drive: &EventLoop) -> io::Result<()> {
+    pub(super) fn check_preparation(&self, drive: &EventLoop) -> io::Result<()> {
         let (lost, reasons) = drive.lost();
         if lost > 0 || self.failed > 0 {
             let reason = self.first_failure.as_deref().unwrap_or_default();
@@ -219,34 +218,36 @@ impl Load {
         Ok(())
     }
 
-    /// Reports the faults.
-    pub(super) fn report_faults(&self, drive: &EventLoop, late: u64, report: &mut Report) {
+    pub(super) fn report_failures(&self, drive: &EventLoop, late: u64, report: &mut Report) {
         report_lost(drive, report);
         if drive.is_interrupted() {
             report.note("interrupted: figures are of the part that was run".to_owned());
         }
         if let (count @ 1.., reason) = self.checker.wrong() {
-            report.fault(format!("{count} wrong answers, first: {}", reason.unwrap_or_default()));
+            report.fail(format!("{count} wrong answers, first: {}", reason.unwrap_or_default()));
         }
         if self.failed > 0 {
             let reason = self.first_failure.as_deref().unwrap_or_default();
-            report.fault(format!("{} calls failed, first: {reason}", self.failed));
+            report.fail(format!("{} calls failed, first: {reason}", self.failed));
         }
         if self.finished() < self.started {
             let count = self.started - self.finished();
-            report.fault(format!("{count} calls unanswered {} s after the end", DRAIN.as_secs()));
+            report.fail(format!(
+                "{count} calls unanswered {} s after the end",
+                DRAIN_TIMEOUT.as_secs()
+            ));
         }
         if late > 0 {
-            report.fault(format!("{late} scheduled calls could not begin: no room"));
+            report.fail(format!("{late} scheduled calls could not begin: no room"));
         }
         if self.acks_missed > 0 {
-            report.fault(format!("{} pushes found no window to be acked", self.acks_missed));
+            report.fail(format!("{} pushes found no window to be acked", self.acks_missed));
         }
     }
 }
 
 impl Scenario for Load {
-    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
+    fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
             Event::Push(push) => {
@@ -254,21 +255,21 @@ impl Scenario for Load {
                 self.acks_missed += u64::from(!acked);
             }
             Event::Response { intended_ns, message, .. } => {
-                self.answered += 1;
+                self.responded += 1;
                 if self.checker.check(message) {
-                    self.done += 1;
+                    self.succeeded += 1;
                 }
                 // The open loop records calls by their intended time. The closed loop has none and
                 // records them by their end.
-                let counted = if self.closed_loop { cx.now_ns } else { intended_ns };
-                if (self.window.0..self.window.1).contains(&counted) {
+                let time_ns = if self.closed_loop { cx.now_ns } else { intended_ns };
+                if (self.window.0..self.window.1).contains(&time_ns) {
                     self.latency.record(cx.now_ns, cx.now_ns - intended_ns);
                 }
                 self.start_next(&mut cx);
             }
-            Event::Failed { fault, .. } => {
+            Event::Failed { error, .. } => {
                 self.failed += 1;
-                self.first_failure.get_or_insert_with(|| fault.to_string());
+                self.first_failure.get_or_insert_with(|| error.to_string());
                 self.start_next(&mut cx);
             }
         }

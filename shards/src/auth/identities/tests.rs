@@ -1,5 +1,5 @@
 use super::*;
-use crate::auth::resource::Kind;
+use crate::auth::resource::ResourceKind;
 
 fn role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAction)]) {
     let rows = rows
@@ -39,8 +39,10 @@ fn sample_identities() -> Identities {
 #[test]
 fn decision_matrix() {
     let all = sample_identities();
-    let dev = Resource::Item { namespace: "dev", group: "G", kind: Kind::Config, name: "a" };
-    let public = Resource::Item { namespace: "", group: "G", kind: Kind::Naming, name: "s" };
+    let dev =
+        Resource::Item { namespace: "dev", group: "G", kind: ResourceKind::Config, name: "a" };
+    let public =
+        Resource::Item { namespace: "", group: "G", kind: ResourceKind::Naming, name: "s" };
     let ops = Resource::Named("/v1/cs/ops");
     let console = Resource::Named("console/users");
     let cases = [dev, public, ops, console];
@@ -118,18 +120,18 @@ fn debug_hides_secrets() {
     let mut all = sample_identities();
     all.signing_key = Some(SigningKey(Arc::from(*b"signing-bytes")));
     user(&mut all, "u", &[]);
-    let shown = format!("{all:?} {:?}", Secret("$2a$10$hash"));
-    assert!(!shown.contains("\"h\"") && !shown.contains("$2a$") && !shown.contains("115"));
+    let debug = format!("{all:?} {:?}", Secret("$2a$10$hash"));
+    assert!(!debug.contains("\"h\"") && !debug.contains("$2a$") && !debug.contains("115"));
 }
 
 #[test]
 fn each_publish_starts_a_new_epoch() {
-    let shared = Shared::default();
+    let shared = SharedIdentities::default();
     let before = shared.load().epoch();
     shared.publish(&sample_identities());
-    let kept = shared.load_full();
-    assert!(kept.epoch() > before && kept.user("root").is_some());
-    assert_eq!(kept.granted(&"root".into()).epoch(), kept.epoch());
+    let table = shared.load_full();
+    assert!(table.epoch() > before && table.user("root").is_some());
+    assert_eq!(table.granted(&"root".into()).epoch(), table.epoch());
     shared.publish(&sample_identities());
-    assert!(shared.load().epoch() > kept.epoch(), "also if the content is equal");
+    assert!(shared.load().epoch() > table.epoch(), "also if the content is equal");
 }

@@ -2,11 +2,11 @@ use super::*;
 use proptest::prelude::*;
 
 fn config<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
-    Resource::Item { namespace, group, kind: Kind::Config, name }
+    Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
 fn naming<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
-    Resource::Item { namespace, group, kind: Kind::Naming, name }
+    Resource::Item { namespace, group, kind: ResourceKind::Naming, name }
 }
 
 fn covers(stored: &str, resource: Resource<'_>) -> bool {
@@ -46,7 +46,7 @@ fn typical_patterns() {
 
 /// `auth.md` 3.3: listing a whole namespace needs a permission that covers the literal star.
 #[test]
-fn all_of_a_group_or_namespace_needs_a_star() {
+fn listing_group_or_namespace_needs_wildcard() {
     assert!(covers("ns:*:*", config("ns", "", "")));
     assert!(!covers("ns:G:config/*", config("ns", "", "")));
     assert!(covers("ns:G:config/*", config("ns", "G", "")));
@@ -92,7 +92,7 @@ fn separators_in_names_do_not_match_other_parts() {
 }
 
 #[test]
-fn named_resources_are_compared_as_they_are() {
+fn named_resources_are_matched_verbatim() {
     assert!(covers("/v1/cs/ops", Resource::Named("/v1/cs/ops")));
     assert!(covers("/v1/*", Resource::Named("/v1/cs/ops")));
     assert!(covers("*", Resource::Named("grpc/lock")));
@@ -124,7 +124,7 @@ proptest! {
     #[test]
     fn glob_matches_recursive_oracle(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
         let whole = format!("{first}{second}");
-        let found = glob(pattern.as_bytes(), &Text::new(&[&first, &second]));
+        let found = glob(pattern.as_bytes(), &Segments::new(&[&first, &second]));
         prop_assert_eq!(found, oracle(pattern.as_bytes(), whole.as_bytes()));
     }
 
@@ -140,7 +140,7 @@ proptest! {
         is_config: bool,
     ) {
         prop_assume!(mine != theirs);
-        let kind = if is_config { Kind::Config } else { Kind::Naming };
+        let kind = if is_config { ResourceKind::Config } else { ResourceKind::Naming };
         let resource = Resource::Item { namespace: &theirs, group: &group, kind, name: &name };
         let stored = format!("{mine}:{rest}");
         prop_assert!(!Pattern::new(&stored).covers(&resource), "{} of {:?}", stored, resource);
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_pattern(stored in ".{0,40}", a in ".{0,20}", b in ".{0,20}", c in ".{0,20}") {
+    fn arbitrary_patterns_never_panic(stored in ".{0,40}", a in ".{0,20}", b in ".{0,20}", c in ".{0,20}") {
         let _ = Pattern::new(&stored).covers(&config(&a, &b, &c));
         let _ = Pattern::new(&stored).covers(&Resource::Named(&a));
     }

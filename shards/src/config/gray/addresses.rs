@@ -3,7 +3,6 @@
 use nacre_proto::list;
 use std::net::IpAddr;
 
-/// Why a list of addresses is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{0:.64}' is not an IP address")]
 pub struct AddressError(String);

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 const OR: &str = "||";
 const AND: &str = "&&";
 
-/// Why a label expression is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ExpressionError {
     #[error("expected key=value[,value], with letters, digits and _ - . : in keys and values")]
@@ -69,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_grammar_is_that_of_nacos() {
+    fn grammar_matches_nacos() {
         for valid in ["a=b", " a.b:c = x-1 , y_2 ", "a=1&&b=2", "a=1 || a=2 && b=3"] {
             assert_eq!(validate(valid), Ok(()), "{valid}");
         }

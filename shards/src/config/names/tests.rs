@@ -8,16 +8,16 @@ fn key(namespace: &str, group: &str, data_id: &str) -> ConfigKey {
 
 fn listed(names: &Names, range: Range<usize>) -> Vec<String> {
     let mut scan = names.scan(range.start);
-    let mut shown = Vec::new();
-    while shown.len() < range.len()
+    let mut lines = Vec::new();
+    while lines.len() < range.len()
         && let Some(name) = scan.step()
     {
-        assert!(!(name.is_same_group() && shown.is_empty()));
+        assert!(!(name.is_same_group() && lines.is_empty()));
         let key = name.key();
         let ConfigName { data_id, group, namespace } = key.name();
-        shown.push(format!("{namespace}/{group}/{data_id}"));
+        lines.push(format!("{namespace}/{group}/{data_id}"));
     }
-    shown
+    lines
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn names_with_common_prefix_are_contiguous() {
             all.extend(ids.map(|data_id| (key(namespace, group, data_id), true)));
         }
     }
-    names.change(all);
+    names.apply_changes(all);
     let found = |prefix| listed(&names, names.data_id_range("a", "g1", prefix));
     assert_eq!(found("app"), ["a/g1/app", "a/g1/app.yml", "a/g1/apple"]);
     assert_eq!(found("app."), ["a/g1/app.yml"]);
@@ -67,35 +67,35 @@ proptest! {
         let mut model = BTreeSet::new();
         for batch in batches {
             let (held, before) = (names.clone(), model.clone());
-            let of = |number: u16| {
+            let name_parts = |number: u16| {
                 (format!("n{}", number % 2), format!("g{}", number % 5), format!("d{number:03}"))
             };
-            let changes = batch.iter().map(|(number, is_there)| {
-                let (namespace, group, data_id) = of(*number);
-                (key(&namespace, &group, &data_id), *is_there)
+            let changes = batch.iter().map(|(number, is_present)| {
+                let (namespace, group, data_id) = name_parts(*number);
+                (key(&namespace, &group, &data_id), *is_present)
             });
-            names.change(changes.collect());
-            for (number, is_there) in batch {
-                match is_there {
-                    true => model.insert(of(number)),
-                    false => model.remove(&of(number)),
+            names.apply_changes(changes.collect());
+            for (number, is_present) in batch {
+                match is_present {
+                    true => model.insert(name_parts(number)),
+                    false => model.remove(&name_parts(number)),
                 };
             }
             prop_assert_eq!(held.len(), before.len());
         }
         prop_assert_eq!(names.len(), model.len());
-        let wanted = |(n, g, d): &(String, String, String)| format!("{n}/{g}/{d}");
-        let all: Vec<_> = model.iter().map(wanted).collect();
+        let path = |(n, g, d): &(String, String, String)| format!("{n}/{g}/{d}");
+        let all: Vec<_> = model.iter().map(path).collect();
         prop_assert_eq!(listed(&names, 0..names.len()), &all[..]);
         let page: Vec<_> = all.iter().skip(start).take(10).cloned().collect();
         prop_assert_eq!(listed(&names, start..start + 10), page);
         let of_group = |(n, g, _): &&(String, String, String)| n == "n1" && g == "g3";
-        let group: Vec<_> = model.iter().filter(of_group).map(wanted).collect();
+        let group: Vec<_> = model.iter().filter(of_group).map(path).collect();
         prop_assert_eq!(listed(&names, names.group_range("n1", "g3")), &group[..]);
         let begins: Vec<_> =
-            model.iter().filter(of_group).filter(|it| it.2.starts_with("d1")).map(wanted).collect();
+            model.iter().filter(of_group).filter(|it| it.2.starts_with("d1")).map(path).collect();
         prop_assert_eq!(listed(&names, names.data_id_range("n1", "g3", "d1")), begins);
-        names.change(model.iter().map(|(n, g, d)| (key(n, g, d), false)).collect());
+        names.apply_changes(model.iter().map(|(n, g, d)| (key(n, g, d), false)).collect());
         prop_assert!(names.is_empty());
     }
 }

@@ -30,7 +30,6 @@ impl PartialEq for Pattern {
 impl Eq for Pattern {}
 
 impl Pattern {
-    /// Matches equal text.
     pub fn exact(text: &str) -> Self {
         Self { text: text.to_owned(), segments: None, ignores_case: false }
     }
@@ -100,7 +99,6 @@ impl Pattern {
         self.matches_bytes(text.as_bytes())
     }
 
-    /// Like [`Pattern::matches`], for bytes.
     pub(super) fn matches_bytes(&self, text: &[u8]) -> bool {
         match self.ignores_case && text.iter().any(u8::is_ascii_uppercase) {
             true => self.matches_verbatim(&text.to_ascii_lowercase()),
@@ -114,9 +112,9 @@ impl Pattern {
         };
         let Some(rest) = text.strip_prefix(&**first) else { return false };
         let Some(mut rest) = rest.strip_suffix(&**last) else { return false };
-        for piece in between {
-            let Some(at) = piece.find(rest) else { return false };
-            rest = &rest[at + piece.needle().len()..];
+        for segment in between {
+            let Some(at) = segment.find(rest) else { return false };
+            rest = &rest[at + segment.needle().len()..];
         }
         true
     }

@@ -66,8 +66,8 @@ impl<'a> NameRanges<'a> {
             NameRange::Prefix(text) => names.data_id_range(namespace, group, text),
             NameRange::One(data_id) => {
                 let start = names.data_id_range(namespace, group, data_id).start;
-                let wanted = ConfigName { data_id, group, namespace };
-                let found = names.get(start).is_some_and(|key| key.name() == wanted);
+                let name = ConfigName { data_id, group, namespace };
+                let found = names.get(start).is_some_and(|key| key.name() == name);
                 start..start + usize::from(found)
             }
         };
@@ -93,7 +93,6 @@ impl<'a> NameRanges<'a> {
         self.rest.is_empty()
     }
 
-    /// Number of matches.
     pub fn total(&self) -> usize {
         self.ranges.iter().map(Range::len).sum()
     }

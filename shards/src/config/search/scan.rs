@@ -24,7 +24,6 @@ pub struct NameScan<'a> {
     page_keys: Vec<ConfigKey>,
 }
 
-/// The result of a [`NameScan`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum ScanResult {
     /// All matches, sorted by group and dataId.
@@ -88,7 +87,6 @@ impl<'a> NameScan<'a> {
         self.total
     }
 
-    /// The requested matches.
     pub fn into_result(self) -> ScanResult {
         match self.total <= self.all_max {
             true => ScanResult::All(self.all),

@@ -71,14 +71,14 @@ fn full_scan_keys(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
 }
 
 /// Checks that a name scan finds the expected keys, all or one page of them.
-fn assert_name_scan(tables: &Tables, filter: &Filter, wanted: &[ConfigKey]) {
-    for (all_max, slice) in [(usize::MAX, usize::MAX), (wanted.len(), 7), (7, 100)] {
+fn assert_name_scan(tables: &Tables, filter: &Filter, matches: &[ConfigKey]) {
+    for (all_max, slice) in [(usize::MAX, usize::MAX), (matches.len(), 7), (7, 100)] {
         let mut scan = NameScan::new(filter, tables, all_max, 7..12).expect("names alone decide");
         while !scan.step(slice) {}
-        assert_eq!(scan.total(), wanted.len(), "{filter:?}");
-        let expected = match wanted.len() <= all_max {
-            true => ScanResult::All(wanted.to_vec()),
-            false => ScanResult::Page(wanted.iter().skip(7).take(5).cloned().collect()),
+        assert_eq!(scan.total(), matches.len(), "{filter:?}");
+        let expected = match matches.len() <= all_max {
+            true => ScanResult::All(matches.to_vec()),
+            false => ScanResult::Page(matches.iter().skip(7).take(5).cloned().collect()),
         };
         assert_eq!(scan.into_result(), expected, "{filter:?}");
     }
@@ -98,8 +98,8 @@ fn name_scan_finds_non_contiguous_matches() {
     {
         let (data_id, group) = (Pattern::wildcard(data_id), Pattern::wildcard(group));
         let filter = Filter { namespace: "public".into(), data_id, group, ..Filter::default() };
-        let wanted = full_scan_keys(tables, &filter);
-        assert_name_scan(tables, &filter, &wanted);
+        let expected = full_scan_keys(tables, &filter);
+        assert_name_scan(tables, &filter, &expected);
     }
     let content = Filter { content: Pattern::containing("x"), ..Filter::default() };
     assert!(NameScan::new(&content, tables, 1, 0..1).is_none());
@@ -129,22 +129,22 @@ fn name_ranges_match_full_scan() {
                 group: pattern(group, exact),
                 ..Filter::default()
             };
-            let wanted = full_scan_keys(tables, &filter);
-            assert_name_scan(tables, &filter, &wanted);
+            let expected = full_scan_keys(tables, &filter);
+            assert_name_scan(tables, &filter, &expected);
             let mut ranges = NameRanges::new(&filter, tables).expect("names alone decide");
             let mut steps = 1;
             while !ranges.step(4) {
                 steps += 1;
             }
             assert!(steps < 10);
-            assert_eq!(ranges.total(), wanted.len(), "{filter:?}");
-            assert_eq!(ranges.page(0, usize::MAX), wanted, "{filter:?}");
-            let page: Vec<_> = wanted.iter().skip(7).take(5).cloned().collect();
+            assert_eq!(ranges.total(), expected.len(), "{filter:?}");
+            assert_eq!(ranges.page(0, usize::MAX), expected, "{filter:?}");
+            let page: Vec<_> = expected.iter().skip(7).take(5).cloned().collect();
             assert_eq!(ranges.page(7, 5), page, "{filter:?}");
         }
     }
-    let of = |filter: Filter| NameRanges::new(&filter, tables).is_some();
-    assert!(!of(Filter { data_id: Pattern::wildcard("*x"), ..Filter::default() }));
-    assert!(!of(Filter { app_name: Pattern::exact("x"), ..Filter::default() }));
-    assert!(!of(Filter { content: Pattern::containing("x"), ..Filter::default() }));
+    let has_ranges = |filter: Filter| NameRanges::new(&filter, tables).is_some();
+    assert!(!has_ranges(Filter { data_id: Pattern::wildcard("*x"), ..Filter::default() }));
+    assert!(!has_ranges(Filter { app_name: Pattern::exact("x"), ..Filter::default() }));
+    assert!(!has_ranges(Filter { content: Pattern::containing("x"), ..Filter::default() }));
 }

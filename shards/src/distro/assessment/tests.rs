@@ -25,7 +25,8 @@ impl Cluster {
     }
 
     fn reaches(&self, from: u64, to: u64) -> bool {
-        !self.cut.contains(&(from, to)) && !self.shut_down.iter().any(|of| [from, to].contains(of))
+        !self.cut.contains(&(from, to))
+            && !self.shut_down.iter().any(|node| [from, to].contains(node))
     }
 
     fn isolate(&mut self, node: u64) {
@@ -42,7 +43,7 @@ impl Cluster {
                 () if self.failing.contains(&(other, node)) => Inbound::Failing,
                 () => Inbound::Synced,
             },
-            response: self.reaches(node, other).then(|| Response {
+            response: self.reaches(node, other).then(|| ProbeResponse {
                 serves: true,
                 report: Some(&self.nodes[other as usize].report),
             }),
@@ -51,7 +52,7 @@ impl Cluster {
         let voters: Vec<_> = (0..size).filter(|other| *other != node).map(voter).collect();
         let followers = (1..size).filter(|other| self.reaches(0, *other)).count() as u64;
         let has_leader = (followers + 1) * 2 > size && (node == 0 || self.reaches(0, node));
-        let inputs = Inputs {
+        let inputs = AssessmentInputs {
             node,
             serves: true,
             is_healthy: true,
@@ -82,7 +83,7 @@ impl Cluster {
 fn only_the_leader_of_a_healthy_cluster_cleans_up() {
     let cluster = Cluster::new(3);
     assert_eq!(cluster.each(|node| node.may_clean_up), [true, false, false]);
-    assert_eq!(cluster.each(|node| node.report.lists), [Lists::Complete; 3]);
+    assert_eq!(cluster.each(|node| node.report.lists), [ListState::Complete; 3]);
     assert_eq!(cluster.each(|node| node.visibility), [Visibility::Complete; 3]);
 }
 
@@ -135,7 +136,7 @@ fn an_unready_node_stays_unready_through_a_short_loss_of_all_contact() {
 }
 
 #[test]
-fn a_moment_of_isolation_does_not_suspend_expiry_for_long() {
+fn brief_isolation_suspends_expiry_only_briefly() {
     let mut cluster = Cluster::new(3);
     cluster.isolate(1);
     cluster.run_for(2 * STEP_MS);
@@ -187,7 +188,7 @@ fn an_isolated_node_stays_ready_and_blocks_cleanup_for_as_long_as_it_is_absent()
 }
 
 #[test]
-fn a_node_that_cannot_send_does_not_attract_the_clients_of_the_others() {
+fn node_that_cannot_send_leaves_other_nodes_ready() {
     let mut cluster = Cluster::new(3);
     cluster.cut = vec![(2, 0), (2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
@@ -219,14 +220,15 @@ fn the_first_complete_node_after_a_partition_does_not_replace_the_others_at_once
 }
 
 #[test]
-fn an_older_voter_may_be_in_contact_with_an_unreachable_one() {
-    let response = Some(Response { serves: true, report: None });
+fn older_voter_makes_visibility_incomplete_when_member_is_unreachable() {
+    let response = Some(ProbeResponse { serves: true, report: None });
     let voters = [
         Voter { node: 1, inbound: Inbound::Synced, response },
         Voter { node: 2, inbound: Inbound::Disconnected, response: None },
     ];
     let (serves, is_healthy, leader) = (true, true, Some(0));
-    let inputs = Inputs { node: 0, serves, is_healthy, leader, voters: &voters, retention_ms: 1 };
+    let inputs =
+        AssessmentInputs { node: 0, serves, is_healthy, leader, voters: &voters, retention_ms: 1 };
     assert_eq!(Assessment::default().next(0, &inputs).visibility, Visibility::Incomplete);
 }
 

@@ -31,10 +31,10 @@ fn digests() -> Digests {
 #[test]
 fn link_sends_only_changes_of_its_slots() {
     let mut links = links();
-    let shown = Bytes::from(item::served_revision(7));
-    links.put(&vec![(0, shown.clone()), change(3, 1)], None);
+    let revision = Bytes::from(item::served_revision(7));
+    links.put(&vec![(0, revision.clone()), change(3, 1)], None);
     let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
-    assert_eq!(message::decode(sent.clone()), Some((vec![(2, shown), change(3, 1)], None)));
+    assert_eq!(message::decode(sent.clone()), Some((vec![(2, revision), change(3, 1)], None)));
     links.put(&Vec::new(), Some(&digests()));
     let [(1, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("link 2 is busy") };
     // The fixture of `docs/formats.md`: no items, the first slot, two digests.
@@ -98,14 +98,15 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
 fn repaired_slot_is_not_awaited_even_if_it_differs() {
     let mut links = links();
     let awaited = |links: &mut CoreLinks<u32>, connection| {
-        links.verified(connection, vec![0, 1]);
-        let Some(LinkReport::Verified { differ, .. }) = links.take_reports().pop() else {
+        links.on_verified(connection, vec![0, 1]);
+        let Some(LinkReport::Verified { mismatched: differ, .. }) = links.take_reports().pop()
+        else {
             panic!("a report")
         };
         differ
     };
     links.admit(Peer(1), 7, LOW);
-    links.received(7, &vec![change(0, 1), (1, item::full_slot(0).into())]);
+    links.on_received(7, &vec![change(0, 1), (1, item::full_slot(0).into())]);
     assert_eq!(awaited(&mut links, 7), [0]);
     links.admit(Peer(1), 8, LOW);
     assert_eq!(awaited(&mut links, 8), [0, 1]);

@@ -20,7 +20,7 @@ pub struct PeerIdentity {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Link {
+enum ConnectionState {
     /// The node is unreachable, or was not contacted yet. The next attempt is at this time.
     Down {
         until_ms: u64,
@@ -36,10 +36,10 @@ enum Link {
 pub struct Feed {
     /// Its number among all feeds of this node's run.
     pub number: u32,
-    link: Link,
+    link: ConnectionState,
     queue: Queue,
     /// The digests of the message in flight.
-    compares: Option<DigestSlots>,
+    compared_slots: Option<DigestSlots>,
     /// `None` while the node is unreachable.
     pub identity: Option<PeerIdentity>,
     /// The run that has received this node's retained publications.
@@ -50,7 +50,7 @@ pub struct Feed {
     /// The jobs that wait until most of what is queued was sent.
     pub parked: Vec<u32>,
     /// Number of slots that differed at the last comparison, by the slot range of the digests.
-    differ: BTreeMap<(u16, u16), usize>,
+    mismatched: BTreeMap<(u16, u16), usize>,
     /// Whether all slots have been equal at some time since the introduction.
     pub was_synced: bool,
     /// The run that has announced its shutdown, until a later one connects.
@@ -67,15 +67,15 @@ impl Feed {
     pub fn new(number: u32) -> Self {
         Self {
             number,
-            link: Link::Down { until_ms: 0 },
+            link: ConnectionState::Down { until_ms: 0 },
             queue: Queue::default(),
-            compares: None,
+            compared_slots: None,
             identity: None,
             introduced: None,
             is_repairing: false,
             repair_rate: RepairRate::default(),
             parked: Vec::new(),
-            differ: BTreeMap::new(),
+            mismatched: BTreeMap::new(),
             was_synced: false,
             shut_down: None,
             relay_request_ms: 0,
@@ -86,32 +86,31 @@ impl Feed {
 
     /// Whether a handshake is due. If so, marks it as in progress.
     pub fn start_handshake(&mut self, now_ms: u64) -> bool {
-        let is_due = matches!(self.link, Link::Down { until_ms } if until_ms <= now_ms);
+        let is_due = matches!(self.link, ConnectionState::Down { until_ms } if until_ms <= now_ms);
         if is_due {
-            self.link = Link::Handshaking;
+            self.link = ConnectionState::Handshaking;
         }
         is_due
     }
 
-    /// Records a response of the node.
     pub fn on_response(&mut self) {
-        self.link = Link::Idle;
+        self.link = ConnectionState::Idle;
     }
 
     /// Marks the node as unreachable and clears its queue.
     pub fn fail(&mut self, now_ms: u64) {
-        self.link = Link::Down { until_ms: now_ms + HELLO_RETRY_MS };
+        self.link = ConnectionState::Down { until_ms: now_ms + HELLO_RETRY_MS };
         (self.identity, self.has_links, self.heartbeat_ms) = (None, false, 0);
         self.queue.clear();
     }
 
     pub fn is_down(&self) -> bool {
-        matches!(self.link, Link::Down { .. } | Link::Handshaking)
+        matches!(self.link, ConnectionState::Down { .. } | ConnectionState::Handshaking)
     }
 
     /// Whether no message is queued or in flight.
     pub fn is_idle(&self) -> bool {
-        self.link == Link::Idle && self.queue.bytes() == 0
+        self.link == ConnectionState::Idle && self.queue.bytes() == 0
     }
 
     /// Whether the node's current run has received this node's retained publications.
@@ -140,12 +139,12 @@ impl Feed {
 
     /// The next message to send now.
     pub fn next(&mut self) -> Option<Bytes> {
-        if self.link != Link::Idle {
+        if self.link != ConnectionState::Idle {
             return None;
         }
         let message = self.queue.next()?;
-        self.compares = message.compares;
-        self.link = Link::Sending;
+        self.compared_slots = message.compared_slots;
+        self.link = ConnectionState::Sending;
         Some(message.bytes)
     }
 
@@ -164,10 +163,10 @@ impl Feed {
     /// they need not if a repair was queued after the digests. Otherwise each queued comparison
     /// would trigger another repair and comparison.
     pub fn on_compared(&mut self, response: &Differences) -> bool {
-        let Some(compares) = self.compares.take().filter(|_| response.has_compared) else {
+        let Some(compares) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;
         };
-        self.set_differ(
+        self.set_mismatched(
             SlotRange { first: compares.first, end: compares.end },
             response.slots.len(),
         );
@@ -175,22 +174,22 @@ impl Feed {
     }
 
     /// Records how many of these slots differ.
-    pub fn set_differ(&mut self, slots: SlotRange, count: usize) {
-        self.differ.retain(|(first, _), _| !slots.contains(*first));
-        self.differ.insert((slots.first, slots.end), count);
+    pub fn set_mismatched(&mut self, slots: SlotRange, count: usize) {
+        self.mismatched.retain(|(first, _), _| !slots.contains(*first));
+        self.mismatched.insert((slots.first, slots.end), count);
         self.was_synced |= self.is_synced();
     }
 
     fn is_synced(&self) -> bool {
         let mut end = 0;
-        let follows = |((first, behind), differ): (&(u16, u16), &usize)| {
-            std::mem::replace(&mut end, *behind) == *first && *differ == 0
+        let is_contiguous_and_equal = |((first, next_slot), count): (&(u16, u16), &usize)| {
+            std::mem::replace(&mut end, *next_slot) == *first && *count == 0
         };
-        self.differ.iter().all(follows) && u32::from(end) == SLOTS
+        self.mismatched.iter().all(is_contiguous_and_equal) && u32::from(end) == SLOTS
     }
 
     /// Number of slots that differed at the last comparison; `None` if the node is unreachable.
-    pub fn differ(&self) -> Option<usize> {
-        (!self.is_down()).then(|| self.differ.values().sum())
+    pub fn mismatched_count(&self) -> Option<usize> {
+        (!self.is_down()).then(|| self.mismatched.values().sum())
     }
 }

@@ -12,7 +12,7 @@ pub struct Job {
     pub steps: VecDeque<(Core, Request)>,
 }
 
-/// What the replies are for.
+/// The purpose of a job, which determines how replies are handled.
 #[derive(Debug)]
 pub enum JobKind {
     /// Collect the changes of a core, in a loop.
@@ -20,7 +20,7 @@ pub enum JobKind {
     /// Notify cores; no result is needed.
     Notify,
     /// Apply a message of another node, and respond.
-    Apply { number: u64, peer: Peer, digests: Option<Digests>, differ: Vec<u16> },
+    Apply { number: u64, peer: Peer, digests: Option<Digests>, mismatched: Vec<u16> },
     /// Execute a call of another node, and respond.
     Execute { number: u64 },
     /// Send a starting node the retained publications of one departed node, then of the rest.

@@ -114,8 +114,8 @@ impl Peers {
         }
     }
 
-    /// A peer with these cores has acknowledged [`Control::CoreLinks`].
-    pub(super) fn links_accepted(&mut self, now_ms: u64, number: u32, remote: CoreMap) {
+    /// Handles a peer's acknowledgement of [`Control::CoreLinks`]. `remote` describes its cores.
+    pub(super) fn on_links_accepted(&mut self, now_ms: u64, number: u32, remote: CoreMap) {
         if self.feed(number).is_none_or(|feed| feed.has_links) {
             return;
         }
@@ -132,7 +132,7 @@ impl Peers {
 
     fn add_link(&mut self, feed: u32, slots: SlotRange, until_ms: u64) {
         if let Some(feed) = self.feed(feed) {
-            feed.set_differ(slots, slots.count());
+            feed.set_mismatched(slots, slots.count());
         }
         let (number, core) = (self.next_number(), self.map.core_of_slot(slots.first.into()));
         self.links.insert(number, Link { feed, core, slots, state: State::Closed { until_ms } });
@@ -184,7 +184,7 @@ impl Peers {
         Some((address.clone(), feed.identity?.run))
     }
 
-    /// A core is prepared for the connection of a link.
+    /// Handles a core's reply that it is ready for the connection of a link.
     pub(super) fn on_link_reply(&mut self, core: Core, reply: LinkReply) {
         match reply {
             LinkReply::Admitted { connection } => {
@@ -209,11 +209,11 @@ impl Peers {
 
     pub(super) fn on_link_report(&mut self, now_ms: u64, report: LinkReport) {
         match report {
-            LinkReport::Compared { link, differ } => {
+            LinkReport::Compared { link, mismatched } => {
                 if let Some(&Link { feed, slots, .. }) = self.links.get(&link)
                     && let Some(feed) = self.feed(feed)
                 {
-                    feed.set_differ(slots, differ);
+                    feed.set_mismatched(slots, mismatched);
                 }
             }
             LinkReport::Closed { link, is_overflow } => {
@@ -223,8 +223,10 @@ impl Peers {
                 }
                 self.retry_link(now_ms, link);
             }
-            LinkReport::Verified { connection, differ } => {
-                self.senders.values_mut().for_each(|sender| sender.verified(connection, &differ));
+            LinkReport::Verified { connection, mismatched } => {
+                self.senders
+                    .values_mut()
+                    .for_each(|sender| sender.on_verified(connection, &mismatched));
             }
             LinkReport::Ended { connection } => {
                 self.senders.values_mut().for_each(|sender| sender.remove_link(connection));

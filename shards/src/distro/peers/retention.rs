@@ -26,7 +26,7 @@ impl Peers {
     /// The addresses of connected members whose links have been down or failing for a while.
     pub fn links_down(&self) -> Vec<String> {
         let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
-        let down = self.senders.values().filter(|of| of.links_down_ms.is_some_and(is_overdue));
+        let down = self.senders.values().filter(|peer| peer.links_down_ms.is_some_and(is_overdue));
         down.map(|sender| sender.address.clone()).collect()
     }
 
@@ -76,8 +76,7 @@ impl Peers {
         }
     }
 
-    /// A node has announced its shutdown.
-    pub(super) fn announced_shutdown(&mut self, peer: Peer) {
+    pub(super) fn on_shutdown_announced(&mut self, peer: Peer) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.is_stopping = true;
         if let Some(feed) = self.feeds.get_mut(&sender.address) {
@@ -114,7 +113,8 @@ impl Peers {
         for (peer, sender) in &mut self.senders {
             if sender.is_departed
                 && sender.sweeps == 0
-                && let Some(scope) = sender.departure.due(sender.elapsed_ms(now_ms), conditions)
+                && let Some(scope) =
+                    sender.departure.due_sweep(sender.elapsed_ms(now_ms), conditions)
             {
                 sender.is_dropped = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. });
                 due.push((*peer, scope));
@@ -150,7 +150,7 @@ impl Peers {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.sweeps = sender.sweeps.saturating_sub(1);
         let node = sender.run.node;
-        if sender.departure.swept(sender.elapsed_ms(now_ms), scope, services, kept) {
+        if sender.departure.on_swept(sender.elapsed_ms(now_ms), scope, services, kept) {
             self.actions.push_back(PeerAction::Returning { node, outstanding: kept });
         }
         match scope {

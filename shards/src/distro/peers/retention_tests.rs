@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::distro::Digests;
-use crate::distro::assessment::{Assessment, Inbound, Inputs, Response, Voter};
+use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
 use crate::limits::{DISTRO_EXPIRY_MS, MISSING_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS};
 
@@ -66,14 +66,14 @@ impl Node {
         let voter = |address: &String| {
             let node = address.parse().expect("a node");
             let run = self.live.iter().find(|run| run.node == node);
-            let response = run.map(|_| Response { serves: true, report: None });
+            let response = run.map(|_| ProbeResponse { serves: true, report: None });
             Voter {
                 node,
-                inbound: self.peers.inbound(node, run.map(|of| of.incarnation)),
+                inbound: self.peers.inbound(node, run.map(|live| live.incarnation)),
                 response,
             }
         };
-        let inputs = Inputs {
+        let inputs = AssessmentInputs {
             node: 1,
             serves: !self.peers.is_starting,
             is_healthy: true,
@@ -149,7 +149,7 @@ fn a_member_that_has_stopped_restarted_or_been_removed_expires_early() {
 }
 
 #[test]
-fn nothing_expires_without_a_quorum_nor_immediately_after_it_returns() {
+fn expiry_waits_for_quorum_and_grace_period() {
     let mut node = Node::serving();
     node.lose(2);
     node.lose(3);
@@ -164,8 +164,8 @@ fn nothing_expires_without_a_quorum_nor_immediately_after_it_returns() {
 fn a_start_without_a_quorum_waits_only_briefly() {
     let mut node = Node::starting(&[]);
     node.run_for(TAKE_OVER_MS);
-    assert_eq!(node.peers.taken_over(TAKE_OVER_MS - 1), None);
-    assert_eq!(node.peers.taken_over(TAKE_OVER_MS), Some(InstanceSync::Partial));
+    assert_eq!(node.peers.take_over_status(TAKE_OVER_MS - 1), None);
+    assert_eq!(node.peers.take_over_status(TAKE_OVER_MS), Some(InstanceSync::Partial));
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn a_start_with_a_quorum_waits_for_the_relay_unless_the_peer_is_older() {
         (end(true), Some(InstanceSync::Complete)),
     ] {
         node.deliver(run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
-        assert_eq!(node.peers.taken_over(60_000), expected, "{end:?}");
+        assert_eq!(node.peers.take_over_status(60_000), expected, "{end:?}");
     }
 }
 
@@ -241,8 +241,11 @@ fn a_core_link_that_keeps_reconnecting_delays_a_start_for_a_limited_time() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
     node.link(&[0, 1]);
-    assert_eq!(node.peers.taken_over(UNREACHABLE_RETENTION_MS), None);
-    assert_eq!(node.peers.taken_over(2 * UNREACHABLE_RETENTION_MS), Some(InstanceSync::Partial));
+    assert_eq!(node.peers.take_over_status(UNREACHABLE_RETENTION_MS), None);
+    assert_eq!(
+        node.peers.take_over_status(2 * UNREACHABLE_RETENTION_MS),
+        Some(InstanceSync::Partial)
+    );
 }
 
 #[test]
@@ -251,5 +254,5 @@ fn a_start_waits_for_a_slow_core_link() {
     node.run_for(TICK_MS);
     node.link(&[0, 1]);
     node.peers.ticked_ms += 60_000;
-    assert_eq!(node.peers.taken_over(60_000), None);
+    assert_eq!(node.peers.take_over_status(60_000), None);
 }

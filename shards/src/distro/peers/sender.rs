@@ -81,7 +81,6 @@ impl Sender {
         }
     }
 
-    /// Records a message.
     pub fn on_message(&mut self, connection: u64, now_ms: u64) {
         // Changes may have been lost.
         if connection != self.connection || self.is_departed && !self.is_stopping {
@@ -129,14 +128,13 @@ impl Sender {
     }
 
     /// Records which slots of a link differ, if the connection is one of its links.
-    pub fn verified(&mut self, connection: u64, differ: &[u16]) {
+    pub fn on_verified(&mut self, connection: u64, mismatched: &[u16]) {
         if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
-            self.set_equal(slots.first, slots.count(), differ);
+            self.set_equal(slots.first, slots.count(), mismatched);
         }
     }
 
-    /// Discounts a stall of this process.
-    pub fn stalled(&mut self, gap_ms: u64) {
+    pub fn discount_stall(&mut self, gap_ms: u64) {
         self.last_seen_ms += gap_ms;
         self.since_ms += gap_ms;
     }
@@ -162,13 +160,13 @@ impl Sender {
     }
 
     /// Records which of the slots differ.
-    pub fn on_compared(&mut self, digests: &Digests, differ: &[u16]) {
-        self.set_equal(digests.first, digests.digests.len(), differ);
+    pub fn on_compared(&mut self, digests: &Digests, mismatched: &[u16]) {
+        self.set_equal(digests.first, digests.digests.len(), mismatched);
     }
 
-    fn set_equal(&mut self, first: u16, count: usize, differ: &[u16]) {
+    fn set_equal(&mut self, first: u16, count: usize, mismatched: &[u16]) {
         self.equal[usize::from(first)..][..count].fill(true);
-        for slot in differ {
+        for slot in mismatched {
             self.equal[usize::from(*slot)] = false;
         }
         self.was_equal = self.was_equal || self.is_synced();

@@ -22,7 +22,7 @@ pub struct Introduction {
     pub feed: u32,
     pub to: Run,
     /// The nodes whose publications are still to be sent.
-    pub rest: Vec<Peer>,
+    pub remaining: Vec<Peer>,
     /// It is the response to a [`Control::RelayRequest`].
     pub is_relay: bool,
 }
@@ -30,7 +30,7 @@ pub struct Introduction {
 impl Peers {
     /// Whether a starting node may serve now, and whether it has all instances. `waited_ms`: since
     /// it began to send.
-    pub fn taken_over(&self, waited_ms: u64) -> Option<InstanceSync> {
+    pub fn take_over_status(&self, waited_ms: u64) -> Option<InstanceSync> {
         let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {
@@ -118,16 +118,24 @@ impl Peers {
         let rest =
             self.senders.iter().filter(|(_, other)| is_missing(other)).map(|(peer, _)| *peer);
         let rest = rest.collect();
-        self.introduce(Introduction { feed: feed.number, to: *run, rest, is_relay: true });
+        self.introduce(Introduction {
+            feed: feed.number,
+            to: *run,
+            remaining: rest,
+            is_relay: true,
+        });
     }
 
     /// Sends the publications of the next node of an introduction, or its end.
     pub(super) fn introduce(&mut self, mut introduction: Introduction) {
         let Introduction { feed: number, to, is_relay, .. } = introduction;
-        if self.feed(number).is_none_or(|feed| feed.identity.map(|met| met.run) != Some(to)) {
+        if self
+            .feed(number)
+            .is_none_or(|feed| feed.identity.map(|identity| identity.run) != Some(to))
+        {
             return;
         }
-        while let Some(peer) = introduction.rest.pop() {
+        while let Some(peer) = introduction.remaining.pop() {
             let Some(sender) = self.senders.get(&peer) else { continue };
             let (run, expiry) = (sender.run, sender.expiry(self.ticked_ms));
             self.send_control(number, &Control::RetainedExpiry { run, expiry });
@@ -142,7 +150,7 @@ impl Peers {
         self.send_control(number, &Control::RetainedEnd(Some(end)));
         if let Some(feed) = self.feed(number).filter(|_| !is_relay) {
             (feed.introduced, feed.was_synced) = (Some(to), false);
-            self.compare();
+            self.request_digests();
         }
     }
 
@@ -166,7 +174,7 @@ impl Peers {
         for (slot, bytes) in items {
             match Control::decode(&bytes) {
                 None => others.push((slot, bytes)),
-                Some(Control::Shutdown) => self.announced_shutdown(from),
+                Some(Control::Shutdown) => self.on_shutdown_announced(from),
                 Some(Control::CoreLinks) => {
                     if let Some(sender) = self.senders.get_mut(&from) {
                         sender.links_since_ms.get_or_insert(now_ms);

@@ -86,18 +86,18 @@ fn links_open_only_after_the_control_connection_has_delivered_its_changes() {
     peers.on_changes(0, Core(0), change(8));
     peers.tick(0);
     let opens = |request: &&Request| matches!(request, Request::Link(LinkRequest::Open { .. }));
-    let held_all = Control::RetainedEnd(Some(crate::distro::control::RetainedEnd {
+    let retained_end = Control::RetainedEnd(Some(crate::distro::control::RetainedEnd {
         is_complete: false,
         is_relay: false,
     }));
     for (item, response) in [
-        (held_all.to_item(0), Differences::default().encode()),
+        (retained_end.to_item(0), Differences::default().encode()),
         ((7, Bytes::from_static(b"\x01")), Differences::default().encode()),
         (Control::CoreLinks.to_item(0), link::encode_cores(CoreMap { cores: 3 })),
     ] {
-        let (requests, acts) = execute(&mut peers);
+        let (requests, actions) = execute(&mut peers);
         assert_eq!(requests.iter().filter(opens).count(), 0);
-        let Some(PeerAction::Send { message, .. }) = acts.last() else { panic!("{acts:?}") };
+        let Some(PeerAction::Send { message, .. }) = actions.last() else { panic!("{actions:?}") };
         assert_eq!(message::decode(message.clone()), Some((vec![item], None)));
         peers.on_sent(0, feed, Some((response, OTHER.incarnation)));
     }

@@ -52,9 +52,9 @@ fn sweeps(
     let mut sweeps = Vec::new();
     for second in 0..3_600 {
         let elapsed_ms = u64::from(second) * 1_000;
-        while let Some(scope) = departure.due(elapsed_ms, conditions(visibility)) {
+        while let Some(scope) = departure.due_sweep(elapsed_ms, conditions(visibility)) {
             let kept = if scope == PurgeScope::Moved { outstanding(second) } else { 0 };
-            departure.swept(elapsed_ms, scope, guarded, kept);
+            departure.on_swept(elapsed_ms, scope, guarded, kept);
             if !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. }) {
                 sweeps.push((second, scope));
             }
@@ -83,8 +83,8 @@ fn a_departure_expires_in_stages() {
 
 #[test]
 fn returning_clients_extend_a_departure() {
-    let first = |spared, outstanding: fn(u32) -> u32| {
-        sweeps(Departure::NODE, Visibility::Complete, spared, outstanding)[spared as usize]
+    let first = |guarded, outstanding: fn(u32) -> u32| {
+        sweeps(Departure::NODE, Visibility::Complete, guarded, outstanding)[guarded as usize]
     };
     let three_are_dead = |second: u32| 6_000u32.saturating_sub(100 * second) + 3;
     assert_eq!(first(0, three_are_dead), (75, PurgeScope::WithinLossLimit));
@@ -95,10 +95,10 @@ fn returning_clients_extend_a_departure() {
 #[test]
 fn a_relayed_departure_keeps_its_deadline() {
     let relayed = Departure::relayed(Departure::NODE.expiry(170_000));
-    let due = |elapsed_ms| relayed.due(elapsed_ms, conditions(Visibility::Incomplete));
+    let due = |elapsed_ms| relayed.due_sweep(elapsed_ms, conditions(Visibility::Incomplete));
     assert_eq!((due(179_999), due(180_000)), (None, Some(PurgeScope::All)));
 
     let mut returning = Departure::NODE;
-    returning.swept(0, PurgeScope::Moved, 0, 500);
+    returning.on_swept(0, PurgeScope::Moved, 0, 500);
     assert!(Departure::relayed(returning.expiry(10_000)).awaits_clients());
 }

@@ -34,7 +34,7 @@ fn single(data_id: &str, content: &str) -> Bytes {
 
 /// Each item is a data ID, the base's content, and the new content or `keep`.
 fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
-    let mut builder = Builder::default();
+    let mut builder = BatchBuilder::default();
     for [data_id, base, content] in items {
         let base = (!base.is_empty()).then(|| Md5::digest(base));
         match *content {
@@ -47,11 +47,11 @@ fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
 
 fn apply(state: &mut ReplicatedState, command: &[u8]) -> Result<Vec<Record>, Code> {
     let mut records = Vec::new();
-    let answer = state.apply(1, command, &mut records);
+    let reply = state.apply(1, command, &mut records);
     let changes = state.publish();
-    let CommandReply::Rejected(refused) = answer else { return Ok(records) };
-    assert!(records.is_empty() && changes.is_empty(), "{refused:?}");
-    Err(refused.code)
+    let CommandReply::Rejected(rejection) = reply else { return Ok(records) };
+    assert!(records.is_empty() && changes.is_empty(), "{rejection:?}");
+    Err(rejection.code)
 }
 
 fn baselines(state: &ReplicatedState) -> Vec<(String, Md5, bool)> {
@@ -154,9 +154,9 @@ fn encodings_match_released_format() {
 }
 
 #[test]
-fn the_log_of_applies_is_conditional_limited_and_stored() {
+fn apply_log_is_conditional_bounded_and_persisted() {
     let logged = |number, group, files: &str| {
-        let mut builder = Builder::default();
+        let mut builder = BatchBuilder::default();
         builder.keep(None, name("a"), false);
         builder.finish(
             "n",
@@ -195,7 +195,7 @@ fn a_batch_contains_only_writes_of_its_namespace() {
     for (namespace, command) in
         [("other", single("a", "1")), ("n", batch("", &[])), ("n", Command::CheckState.encode())]
     {
-        let mut builder = Builder::default();
+        let mut builder = BatchBuilder::default();
         builder.write(None, &command);
         assert!(Command::decode(&builder.finish(namespace, "", None)).is_err());
     }

@@ -18,7 +18,7 @@ const LIMITS: Limits = Limits {
 
 const NAME: ConfigName<'static> = ConfigName { data_id: "a.yaml", group: "G", namespace: "public" };
 
-const NAMED: ServiceRef<'static> = ServiceRef { namespace: "public", group: "G", service: "s" };
+const SERVICE: ServiceRef<'static> = ServiceRef { namespace: "public", group: "G", service: "s" };
 
 const SETTINGS: SettingsDraft<'static> =
     SettingsDraft { protect_threshold_bits: 0x3f00_0000, metadata: "{}", selector: "{}" };
@@ -39,7 +39,8 @@ const EDIT: EditDraft<'static> = EditDraft {
 };
 
 /// 10.0.0.1:80, healthy and enabled, weight 1, no cluster, with metadata.
-const FORM: &[u8] = b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x09{\"a\":\"b\"}";
+const ENCODED_HOST: &[u8] =
+    b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x09{\"a\":\"b\"}";
 
 /// One change to unhealthy, for the registration of revision 300.
 const HEALTH_CHANGES: &[u8] = b"\x01\x06public\x01G\x01s\x0810.0.0.1\x50\x00\xac\x02";
@@ -68,7 +69,7 @@ fn config_examples() -> Vec<Command<'static>> {
         comment: "",
     };
     let namespace = NamespaceDraft { at_ms: 1, id: "dev", name: "Dev", description: "é" };
-    let sizes = Sizes { quota: 7, content_bytes: u32::MAX, ..Sizes::default() };
+    let sizes = CapacityLimits { quota: 7, content_bytes: u32::MAX, ..CapacityLimits::default() };
     vec![
         Command::Publish(publish),
         Command::Publish(Publish {
@@ -104,7 +105,7 @@ fn config_examples() -> Vec<Command<'static>> {
         Command::Identity(IdentityChange::RemovePermission {
             role: "r",
             resource: "dev:*:*",
-            rights: PermissionAction::Read,
+            action: PermissionAction::Read,
         }),
         Command::Identity(IdentityChange::OfferKey { key: &[1, 2, 3] }),
     ]
@@ -113,11 +114,11 @@ fn config_examples() -> Vec<Command<'static>> {
 fn naming_examples() -> Vec<Command<'static>> {
     vec![
         Command::Naming(naming::NamingChange::Register {
-            service: NAMED,
-            instance: EncodedInstance(FORM),
+            service: SERVICE,
+            instance: EncodedInstance(ENCODED_HOST),
         }),
         Command::Naming(naming::NamingChange::Deregister {
-            service: NAMED,
+            service: SERVICE,
             ip: "10.0.0.1",
             port: 80,
         }),
@@ -125,21 +126,21 @@ fn naming_examples() -> Vec<Command<'static>> {
             changes: HealthChanges::new(HEALTH_CHANGES),
         }),
         Command::Naming(naming::NamingChange::Create {
-            service: NAMED,
+            service: SERVICE,
             seen: 5,
             ephemeral: true,
             settings: SETTINGS,
         }),
-        Command::Naming(naming::NamingChange::Update { service: NAMED, settings: SETTINGS }),
-        Command::Naming(naming::NamingChange::Remove { service: NAMED, seen: 300 }),
-        Command::Naming(naming::NamingChange::SetCluster { service: NAMED, cluster: CLUSTER }),
+        Command::Naming(naming::NamingChange::Update { service: SERVICE, settings: SETTINGS }),
+        Command::Naming(naming::NamingChange::Remove { service: SERVICE, seen: 300 }),
+        Command::Naming(naming::NamingChange::SetCluster { service: SERVICE, cluster: CLUSTER }),
         Command::Naming(naming::NamingChange::Edit {
-            service: NAMED,
+            service: SERVICE,
             edit: EDIT,
             instances: InstanceRefs::new(INSTANCES),
         }),
         Command::Naming(naming::NamingChange::RemoveOverrides {
-            service: NAMED,
+            service: SERVICE,
             instances: InstanceRefs::new(INSTANCES),
         }),
     ]
@@ -202,19 +203,19 @@ fn naming_encodings_match_released_format() {
     const START: &[u8] = b"\x06public\x01G\x01s";
     let mut register = b"\x01\x11\x01".to_vec();
     register.extend_from_slice(START);
-    register.push(FORM.len() as u8);
-    register.extend_from_slice(FORM);
+    register.push(ENCODED_HOST.len() as u8);
+    register.extend_from_slice(ENCODED_HOST);
     let mut health = b"\x01\x11\x03".to_vec();
     health.push(HEALTH_CHANGES.len() as u8);
     health.extend_from_slice(HEALTH_CHANGES);
     let with = |before: &[u8], after: &[u8]| [before, START, after].concat();
-    let texts = b"\0\0\0\x3f\x02{}\x02{}";
+    let settings = b"\0\0\0\x3f\x02{}\x02{}";
     let expected = [
         register,
         with(b"\x01\x11\x02", b"\x0810.0.0.1\x50"),
         health,
-        with(b"\x01\x11\x04", &[b"\x05\x01", &texts[..]].concat()),
-        with(b"\x01\x11\x05", texts),
+        with(b"\x01\x11\x04", &[b"\x05\x01", &settings[..]].concat()),
+        with(b"\x01\x11\x05", settings),
         with(b"\x01\x11\x06", b"\xac\x02"),
         with(b"\x01\x11\x07", b"\x01c\x50\x01\x0e{\"type\":\"TCP\"}\x02{}"),
         with(
@@ -230,7 +231,7 @@ fn naming_encodings_match_released_format() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_read_without_panic(bytes in vec(any::<u8>(), 0..300), kind in 0u8..20) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in vec(any::<u8>(), 0..300), kind in 0u8..20) {
         let _ = Command::decode(&bytes);
         let mut bytes = bytes;
         bytes.splice(..0, [VERSION, kind]);
@@ -238,7 +239,7 @@ proptest! {
     }
 
     #[test]
-    fn one_changed_byte_is_read_without_panic(which in 0usize..26, at in any::<usize>(), byte: u8) {
+    fn decoding_corrupted_command_never_panics(which in 0usize..26, at in any::<usize>(), byte: u8) {
         let mut bytes = examples()[which].encode().to_vec();
         let at = at % bytes.len();
         bytes[at] = byte;

@@ -290,9 +290,9 @@ impl Configs {
             return self.history.remove_all(key, &mut cx.records);
         }
         let number = cx.revision;
-        let (record, past, weight) = record::history(number, row);
+        let (record, content_record, weight) = record::history(number, row);
         cx.records.push(record);
-        cx.records.extend(past);
+        cx.records.extend(content_record);
         self.history.account_to(cx.tables.budget().usage());
         let config = self.history.add(number, row.at_ms, weight, key);
         let Limits { history_entries_max, history_bytes_max, .. } = *limits;
@@ -324,7 +324,6 @@ fn draft<'a>(publish: &Publish<'a>, old: Option<&Variant>, revision: u64) -> Var
     }
 }
 
-/// The key of the entry, or a new one if there is no entry.
 fn entry_key(current: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
     current.map_or_else(|| ConfigKey::from_valid(name), |current| current.key.clone())
 }

@@ -4,8 +4,10 @@ use crate::config::details::Details;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
-use crate::durable::batch::Builder;
-use crate::durable::command::{CapacityDraft, Command, GrayDraft, Publish, Remove, Scope, Sizes};
+use crate::durable::batch::BatchBuilder;
+use crate::durable::command::{
+    CapacityDraft, CapacityLimits, Command, GrayDraft, Publish, Remove, Scope,
+};
 use crate::key::ConfigName;
 use bytes::Bytes;
 
@@ -22,7 +24,7 @@ pub fn commands() -> Vec<Bytes> {
     let rule = Rule { kind: RuleKind::Tag, expression: "canary", priority: 1 };
     let labels = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -1 };
     let name = ConfigName { data_id: "removed", ..NAME };
-    let sizes = Sizes { quota: 5, ..Sizes::default() };
+    let sizes = CapacityLimits { quota: 5, ..CapacityLimits::default() };
     let commands = [
         publish(1, name, None, "removed"),
         publish(2, NAME, None, "first"),
@@ -41,7 +43,7 @@ pub fn commands() -> Vec<Bytes> {
         publish(7, NAME, Some(GrayDraft { name: "named", rule: labels }), "labelled"),
         Command::Publish(Publish { comment: "why", ..draft(8, NAME, None, "third") }),
     ];
-    let mut batch = Builder::default();
+    let mut batch = BatchBuilder::default();
     batch.write(Some(Md5::digest("third")), &publish(9, NAME, None, "fourth").encode());
     batch.keep(None, name, false);
     commands

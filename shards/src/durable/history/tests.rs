@@ -31,7 +31,8 @@ impl Model {
 
     fn sweep(&mut self, before_ms: u64) -> Vec<u64> {
         let mut dropped = Vec::new();
-        while dropped.len() < SWEPT_MAX && self.0.first().is_some_and(|row| row.1 < before_ms) {
+        while dropped.len() < SWEEP_ROWS_MAX && self.0.first().is_some_and(|row| row.1 < before_ms)
+        {
             dropped.push(self.drop_at(0));
         }
         dropped
@@ -50,10 +51,11 @@ fn dropped(records: &[Record]) -> Vec<u64> {
     let dropped: Vec<(Table, u64)> = records.iter().map(number).collect();
     let rows = dropped.iter().filter(|(table, _)| *table == Table::History);
     let rows: Vec<u64> = rows.map(|(_, number)| *number).collect();
-    let of_past = dropped.iter().filter(|(table, _)| *table == Table::HistoryRow);
-    let of_past: Vec<u64> = of_past.map(|(_, number)| *number).collect();
-    let apart: Vec<u64> = rows.iter().copied().filter(|number| has_own_record(*number)).collect();
-    assert_eq!(of_past, apart, "contents are deleted with their rows");
+    let content_rows = dropped.iter().filter(|(table, _)| *table == Table::HistoryRow);
+    let content_rows: Vec<u64> = content_rows.map(|(_, number)| *number).collect();
+    let separate: Vec<u64> =
+        rows.iter().copied().filter(|number| has_own_record(*number)).collect();
+    assert_eq!(content_rows, separate, "contents are deleted with their rows");
     rows
 }
 
@@ -77,14 +79,14 @@ fn action() -> impl Strategy<Value = Action> {
 
 proptest! {
     #[test]
-    fn history_matches_list_model(acts in vec(action(), 0..200)) {
+    fn history_matches_list_model(actions in vec(action(), 0..200)) {
         let (mut history, mut model) = (History::default(), Model::default());
-        for (now, act) in acts.into_iter().enumerate() {
+        for (now, act) in actions.into_iter().enumerate() {
             let now = now as u64;
             let mut records = Vec::new();
             match act {
                 Action::Add { config, bytes } => {
-                    let weight = Weight::new(bytes as usize, has_own_record(now));
+                    let weight = RowSize::new(bytes as usize, has_own_record(now));
                     history.add(now, now, weight, &key(config));
                     model.0.push((now, now, bytes, config));
                 }
@@ -117,9 +119,9 @@ proptest! {
 
 /// One config is written again and again while another keeps its row: the queue must be compacted.
 #[test]
-fn a_fast_writer_does_not_make_the_index_grow() {
+fn repeated_writes_keep_index_bounded() {
     let mut history = History::default();
-    let weight = Weight::new(10, true);
+    let weight = RowSize::new(10, true);
     history.add(0, 0, weight, &key(0));
     for number in 1..200_000 {
         let config = history.add(number, number, weight, &key(1));

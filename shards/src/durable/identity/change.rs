@@ -49,7 +49,7 @@ pub enum IdentityChange<'a> {
     RemovePermission {
         role: &'a str,
         resource: &'a str,
-        rights: PermissionAction,
+        action: PermissionAction,
     },
     /// Sets the key that signs tokens, if there is none yet.
     OfferKey {
@@ -58,9 +58,9 @@ pub enum IdentityChange<'a> {
 }
 
 /// Why a name or resource is invalid. The client receives it with status 400.
-pub type InvalidText = std::borrow::Cow<'static, str>;
+pub type ValidationError = std::borrow::Cow<'static, str>;
 
-fn validate(text: &str, field: &'static str, units_max: usize) -> Result<(), InvalidText> {
+fn validate(text: &str, field: &'static str, units_max: usize) -> Result<(), ValidationError> {
     if is_blank(text) {
         return Err(format!("{field} is blank").into());
     }
@@ -86,25 +86,24 @@ impl<'a> IdentityChange<'a> {
     }
 
     /// Checks that need no state: empty strings, lengths, characters.
-    ///
-    /// # Errors
-    /// A name or resource is invalid.
-    pub fn check(&self) -> Result<(), InvalidText> {
-        let user = |name: &str| validate(name, "username", NAME_UNITS_MAX);
-        let named = |role: &str| validate(role, "role", NAME_UNITS_MAX);
+    pub fn check(&self) -> Result<(), ValidationError> {
+        let check_user = |name: &str| validate(name, "username", NAME_UNITS_MAX);
+        let check_role = |role: &str| validate(role, "role", NAME_UNITS_MAX);
         match *self {
             IdentityChange::FirstAdministrator { .. } | IdentityChange::OfferKey { .. } => Ok(()),
             IdentityChange::CreateUser { name, .. }
             | IdentityChange::SetPassword { name, .. }
-            | IdentityChange::DeleteUser { name } => user(name),
-            IdentityChange::AddRole { role, user: name } => named(role).and_then(|()| user(name)),
-            IdentityChange::RemoveRole { role, user: "" } => named(role),
+            | IdentityChange::DeleteUser { name } => check_user(name),
+            IdentityChange::AddRole { role, user: name } => {
+                check_role(role).and_then(|()| check_user(name))
+            }
+            IdentityChange::RemoveRole { role, user: "" } => check_role(role),
             IdentityChange::RemoveRole { role, user: name } => {
-                named(role).and_then(|()| user(name))
+                check_role(role).and_then(|()| check_user(name))
             }
             IdentityChange::AddPermission { role, resource, .. }
             | IdentityChange::RemovePermission { role, resource, .. } => {
-                named(role).and_then(|()| validate(resource, "resource", RESOURCE_UNITS_MAX))
+                check_role(role).and_then(|()| validate(resource, "resource", RESOURCE_UNITS_MAX))
             }
         }
     }
@@ -123,11 +122,11 @@ impl<'a> IdentityChange<'a> {
                 writer.text(role);
                 writer.text(user);
             }
-            IdentityChange::AddPermission { role, resource, action: rights }
-            | IdentityChange::RemovePermission { role, resource, rights } => {
+            IdentityChange::AddPermission { role, resource, action }
+            | IdentityChange::RemovePermission { role, resource, action } => {
                 writer.text(role);
                 writer.text(resource);
-                writer.u8(rights as u8);
+                writer.u8(action as u8);
             }
             IdentityChange::OfferKey { key } => writer.bytes(key),
         }
@@ -144,10 +143,10 @@ impl<'a> IdentityChange<'a> {
             6 => IdentityChange::RemoveRole { role: reader.text()?, user: reader.text()? },
             7 | 8 => {
                 let (role, resource) = (reader.text()?, reader.text()?);
-                let rights = PermissionAction::from_u8(reader.u8()?)?;
+                let action = PermissionAction::from_u8(reader.u8()?)?;
                 match kind {
-                    7 => IdentityChange::AddPermission { role, resource, action: rights },
-                    _ => IdentityChange::RemovePermission { role, resource, rights },
+                    7 => IdentityChange::AddPermission { role, resource, action },
+                    _ => IdentityChange::RemovePermission { role, resource, action },
                 }
             }
             9 => IdentityChange::OfferKey { key: reader.bytes()? },

@@ -1,6 +1,6 @@
 use super::*;
 use crate::auth::identities::Secret;
-use crate::durable::answer::Refused;
+use crate::durable::answer::CommandRejection;
 use crate::durable::command::Command;
 use crate::durable::state::ReplicatedState;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ impl Fixture {
 
     fn apply(&mut self, change: IdentityChange<'_>) -> CommandReply {
         let mut records = Vec::new();
-        let answer = self.state.apply(1, &Command::Identity(change).encode(), &mut records);
+        let reply = self.state.apply(1, &Command::Identity(change).encode(), &mut records);
         for Record { table, key, value } in records {
             match (table, value) {
                 (Table::Identity, Some(value)) => _ = self.disk.insert(key, value),
@@ -27,18 +27,18 @@ impl Fixture {
             }
         }
         self.state.publish();
-        answer
+        reply
     }
 
     fn done(&mut self, change: IdentityChange<'_>) {
-        let answer = self.apply(change);
-        assert!(matches!(answer, CommandReply::Done { .. }), "{change:?}: {answer:?}");
+        let reply = self.apply(change);
+        assert!(matches!(reply, CommandReply::Done { .. }), "{change:?}: {reply:?}");
     }
 
     fn rejected(&mut self, change: IdentityChange<'_>) -> (i32, String) {
         let before = self.disk.clone();
         match self.apply(change) {
-            CommandReply::Rejected(Refused { code, text }) => {
+            CommandReply::Rejected(CommandRejection { code, text }) => {
                 assert_eq!(self.disk, before, "a refused command changes nothing");
                 (code.number(), text.into_owned())
             }
@@ -47,8 +47,8 @@ impl Fixture {
     }
 
     fn roles(&self, user: &str) -> Vec<String> {
-        let shown = self.state.tables().identities().load_full();
-        let user = shown.user(user).expect("a user");
+        let identities = self.state.tables().identities().load_full();
+        let user = identities.user(user).expect("a user");
         user.roles.iter().map(|role| role.to_string()).collect()
     }
 }
@@ -65,92 +65,92 @@ const ROW: IdentityChange<'static> = IdentityChange::AddPermission {
 
 #[test]
 fn first_administrator_is_created_only_once() {
-    let mut bench = Fixture::new();
-    bench.done(FIRST);
-    assert_eq!(bench.roles(FIRST_ADMINISTRATOR), [ROLE_ADMIN]);
-    assert_eq!(bench.rejected(FIRST), (409, "have admin user cannot use it.".to_owned()));
+    let mut fixture = Fixture::new();
+    fixture.done(FIRST);
+    assert_eq!(fixture.roles(FIRST_ADMINISTRATOR), [ROLE_ADMIN]);
+    assert_eq!(fixture.rejected(FIRST), (409, "have admin user cannot use it.".to_owned()));
     let gone = IdentityChange::DeleteUser { name: FIRST_ADMINISTRATOR };
-    assert_eq!(bench.rejected(gone), (400, "cannot delete admin: nacos".to_owned()));
+    assert_eq!(fixture.rejected(gone), (400, "cannot delete admin: nacos".to_owned()));
 }
 
 #[test]
 fn existing_user_becomes_administrator_and_keeps_its_roles() {
-    let mut bench = Fixture::new();
-    bench.done(IdentityChange::CreateUser { name: "nacos", hash: Secret("old") });
-    bench.done(IdentityChange::AddRole { role: "zeta", user: "nacos" });
-    bench.done(FIRST);
-    assert_eq!(bench.roles("nacos"), [ROLE_ADMIN, "zeta"]);
-    let shown = bench.state.tables().identities().load_full();
-    assert_eq!(&*shown.user("nacos").unwrap().hash, HASH.0);
+    let mut fixture = Fixture::new();
+    fixture.done(IdentityChange::CreateUser { name: "nacos", hash: Secret("old") });
+    fixture.done(IdentityChange::AddRole { role: "zeta", user: "nacos" });
+    fixture.done(FIRST);
+    assert_eq!(fixture.roles("nacos"), [ROLE_ADMIN, "zeta"]);
+    let identities = fixture.state.tables().identities().load_full();
+    assert_eq!(&*identities.user("nacos").unwrap().hash, HASH.0);
 }
 
 #[test]
 fn valid_changes_apply_and_invalid_ones_are_rejected() {
-    let mut bench = Fixture::new();
-    bench.done(BOB);
-    assert_eq!(bench.rejected(BOB), (400, "user 'bob' already exist!".to_owned()));
-    bench.done(IdentityChange::SetPassword { name: "bob", hash: Secret("new") });
+    let mut fixture = Fixture::new();
+    fixture.done(BOB);
+    assert_eq!(fixture.rejected(BOB), (400, "user 'bob' already exist!".to_owned()));
+    fixture.done(IdentityChange::SetPassword { name: "bob", hash: Secret("new") });
     let absent = IdentityChange::SetPassword { name: "eve", hash: HASH };
-    assert_eq!(bench.rejected(absent), (400, "user eve not exist!".to_owned()));
-    assert_eq!(bench.rejected(ROW), (400, "role dev not found!".to_owned()));
-    bench.done(DEV);
+    assert_eq!(fixture.rejected(absent), (400, "user eve not exist!".to_owned()));
+    assert_eq!(fixture.rejected(ROW), (400, "role dev not found!".to_owned()));
+    fixture.done(DEV);
     let again = "user 'bob' already bound to the role 'dev'!";
-    assert_eq!(bench.rejected(DEV), (400, again.to_owned()));
+    assert_eq!(fixture.rejected(DEV), (400, again.to_owned()));
     let eve = IdentityChange::AddRole { role: "dev", user: "eve" };
-    assert_eq!(bench.rejected(eve), (400, "user 'eve' not found!".to_owned()));
-    bench.done(ROW);
-    bench.done(ROW);
-    assert_eq!(bench.state.identities().permissions().count(), 1, "no duplicate permissions");
+    assert_eq!(fixture.rejected(eve), (400, "user 'eve' not found!".to_owned()));
+    fixture.done(ROW);
+    fixture.done(ROW);
+    assert_eq!(fixture.state.identities().permissions().count(), 1, "no duplicate permissions");
     for change in [
         IdentityChange::AddRole { role: ROLE_ADMIN, user: "bob" },
         IdentityChange::RemoveRole { role: ROLE_ADMIN, user: "" },
         IdentityChange::RemoveRole { role: ROLE_ADMIN, user: "bob" },
     ] {
-        let (code, text) = bench.rejected(change);
+        let (code, text) = fixture.rejected(change);
         assert!(code == 400 && text.contains("is not permitted to"), "{text}");
     }
-    bench.done(IdentityChange::RemovePermission {
+    fixture.done(IdentityChange::RemovePermission {
         role: "dev",
         resource: "dev:*:*",
-        rights: PermissionAction::Read,
+        action: PermissionAction::Read,
     });
-    assert_eq!(bench.state.identities().permissions().count(), 1, "the rights differ");
-    bench.done(IdentityChange::RemovePermission {
+    assert_eq!(fixture.state.identities().permissions().count(), 1, "the rights differ");
+    fixture.done(IdentityChange::RemovePermission {
         role: "dev",
         resource: "dev:*:*",
-        rights: PermissionAction::Both,
+        action: PermissionAction::Both,
     });
-    assert_eq!(bench.state.identities().permissions().count(), 0);
+    assert_eq!(fixture.state.identities().permissions().count(), 0);
 }
 
 #[test]
 fn roles_are_removed_per_user_globally_and_with_their_user() {
-    let mut bench = Fixture::new();
-    bench.done(BOB);
-    bench.done(IdentityChange::CreateUser { name: "eve", hash: HASH });
+    let mut fixture = Fixture::new();
+    fixture.done(BOB);
+    fixture.done(IdentityChange::CreateUser { name: "eve", hash: HASH });
     for user in ["bob", "eve"] {
-        bench.done(IdentityChange::AddRole { role: "dev", user });
-        bench.done(IdentityChange::AddRole { role: "ops", user });
+        fixture.done(IdentityChange::AddRole { role: "dev", user });
+        fixture.done(IdentityChange::AddRole { role: "ops", user });
     }
-    bench.done(IdentityChange::RemoveRole { role: "ops", user: "eve" });
-    assert_eq!((bench.roles("bob").len(), bench.roles("eve").len()), (2, 1));
-    bench.done(IdentityChange::RemoveRole { role: "dev", user: "" });
-    assert_eq!((bench.roles("bob").len(), bench.roles("eve").len()), (1, 0));
-    bench.done(IdentityChange::DeleteUser { name: "bob" });
-    bench.done(IdentityChange::DeleteUser { name: "bob" });
-    bench.done(BOB);
-    assert_eq!(bench.roles("bob"), [""; 0], "a new user has no roles");
+    fixture.done(IdentityChange::RemoveRole { role: "ops", user: "eve" });
+    assert_eq!((fixture.roles("bob").len(), fixture.roles("eve").len()), (2, 1));
+    fixture.done(IdentityChange::RemoveRole { role: "dev", user: "" });
+    assert_eq!((fixture.roles("bob").len(), fixture.roles("eve").len()), (1, 0));
+    fixture.done(IdentityChange::DeleteUser { name: "bob" });
+    fixture.done(IdentityChange::DeleteUser { name: "bob" });
+    fixture.done(BOB);
+    assert_eq!(fixture.roles("bob"), [""; 0], "a new user has no roles");
 }
 
 #[test]
 fn role_and_permission_limits_are_enforced() {
-    let mut bench = Fixture::new();
-    bench.done(BOB);
+    let mut fixture = Fixture::new();
+    fixture.done(BOB);
     let names: Vec<_> = (0..=ROLES_PER_USER_MAX).map(|at| format!("r{at}")).collect();
     for role in &names[1..] {
-        bench.done(IdentityChange::AddRole { role, user: "bob" });
+        fixture.done(IdentityChange::AddRole { role, user: "bob" });
     }
-    let (code, _) = bench.rejected(IdentityChange::AddRole { role: &names[0], user: "bob" });
+    let (code, _) = fixture.rejected(IdentityChange::AddRole { role: &names[0], user: "bob" });
     assert_eq!(code, 400);
     let resources: Vec<_> = (0..=PERMISSIONS_PER_ROLE_MAX).map(|at| format!("n{at}:*:*")).collect();
     let row = |resource| IdentityChange::AddPermission {
@@ -159,36 +159,36 @@ fn role_and_permission_limits_are_enforced() {
         action: PermissionAction::Read,
     };
     for resource in &resources[1..] {
-        bench.done(row(resource));
+        fixture.done(row(resource));
     }
-    assert_eq!(bench.rejected(row(&resources[0])).0, 400);
+    assert_eq!(fixture.rejected(row(&resources[0])).0, 400);
 }
 
 #[test]
 fn first_offered_signing_key_wins() {
-    let mut bench = Fixture::new();
-    bench.done(IdentityChange::OfferKey { key: b"first" });
-    bench.done(IdentityChange::OfferKey { key: b"second" });
-    let shown = bench.state.tables().identities().load_full();
-    assert_eq!(&*shown.signing_key().unwrap().0, b"first");
+    let mut fixture = Fixture::new();
+    fixture.done(IdentityChange::OfferKey { key: b"first" });
+    fixture.done(IdentityChange::OfferKey { key: b"second" });
+    let identities = fixture.state.tables().identities().load_full();
+    assert_eq!(&*identities.signing_key().unwrap().0, b"first");
 }
 
 #[test]
 fn identities_survive_restart() {
-    let mut bench = Fixture::new();
+    let mut fixture = Fixture::new();
     for change in [FIRST, BOB, DEV, ROW, IdentityChange::OfferKey { key: &[7; 32] }] {
-        bench.done(change);
+        fixture.done(change);
     }
     let mut state = ReplicatedState::new(Arc::default());
-    for (key, value) in &bench.disk {
+    for (key, value) in &fixture.disk {
         let record =
             Record { table: Table::Identity, key: key.clone(), value: Some(value.clone()) };
         state.load(record).unwrap();
     }
     state.loaded();
-    assert_eq!(state.identities(), bench.state.identities());
-    let shown = state.tables().identities().load_full();
-    assert!(shown.user("bob").is_some() && shown.epoch() > 0);
+    assert_eq!(state.identities(), fixture.state.identities());
+    let identities = state.tables().identities().load_full();
+    assert!(identities.user("bob").is_some() && identities.epoch() > 0);
     state.clear();
     assert!(state.tables().identities().load().user("bob").is_some(), "readers keep the old table");
     state.loaded();
@@ -216,7 +216,7 @@ fn check_rejects_invalid_names_and_resources() {
             IdentityChange::RemovePermission {
                 role: "r",
                 resource: "a\0",
-                rights: PermissionAction::Read,
+                action: PermissionAction::Read,
             },
             "resource is illegal",
         ),

@@ -15,10 +15,10 @@ fn dump(state: &ReplicatedState, kind: &Descriptor) -> String {
 fn apply_examples(state: &mut ReplicatedState, kind: &Descriptor) -> Vec<Record> {
     let mut records = Vec::new();
     for command in (kind.examples)() {
-        let answer = state.apply(1, &command, &mut records);
+        let reply = state.apply(1, &command, &mut records);
         assert!(
-            matches!(answer, CommandReply::Done { .. } | CommandReply::Lock(_)),
-            "{}: {answer:?}",
+            matches!(reply, CommandReply::Done { .. } | CommandReply::Lock(_)),
+            "{}: {reply:?}",
             kind.name
         );
     }

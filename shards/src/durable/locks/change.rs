@@ -3,34 +3,33 @@
 use super::claim::{Api, LockKey, LockType, Session};
 use crate::codec::{DecodeError, Reader, Writer};
 
-/// One command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockChange<'a> {
     /// Unix milliseconds by the proposer's clock: displayed, and the lower bound of fencing tokens.
     /// No lease depends on it.
     pub at_ms: u64,
-    pub operation: Operation<'a>,
+    pub operation: LockOperation<'a>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation<'a> {
+pub enum LockOperation<'a> {
     Acquire(Acquire<'a>),
     /// Restarts the lease and moves the lock to this session. `token`: 0, or that of the grant.
     Renew {
-        target: Target<'a>,
+        target: LockTarget<'a>,
         token: u64,
         lease_ms: u32,
         session: Session,
     },
     /// `token`: 0, or that of the grant.
     Release {
-        target: Target<'a>,
+        target: LockTarget<'a>,
         token: u64,
         api: Api,
     },
     /// Removes the owner from the queue.
     CancelWait {
-        target: Target<'a>,
+        target: LockTarget<'a>,
     },
     /// Removes all claims of a session.
     EndSession {
@@ -44,7 +43,7 @@ pub enum Operation<'a> {
 
 /// A lock, and the owner that uses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Target<'a> {
+pub struct LockTarget<'a> {
     pub lock_type: LockType,
     pub name: &'a str,
     pub owner: &'a str,
@@ -52,7 +51,7 @@ pub struct Target<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Acquire<'a> {
-    pub target: Target<'a>,
+    pub target: LockTarget<'a>,
     /// The address of a Nacos client that sent no owner; otherwise empty.
     pub address: &'a str,
     pub api: Api,
@@ -70,9 +69,8 @@ pub struct Acquire<'a> {
     pub waiters_max: u32,
 }
 
-/// The result of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum LockOutcome {
     /// The owner holds the lock, and its lease has been started or restarted.
     Held {
         token: u64,
@@ -101,32 +99,32 @@ impl<'a> LockChange<'a> {
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u64(self.at_ms);
         match self.operation {
-            Operation::Acquire(acquire) => {
+            LockOperation::Acquire(acquire) => {
                 writer.u8(1);
                 acquire.write(writer);
             }
-            Operation::Renew { target, token, lease_ms, session } => {
+            LockOperation::Renew { target, token, lease_ms, session } => {
                 writer.u8(2);
                 target.write(writer);
                 writer.u64(token);
                 writer.u64(lease_ms.into());
                 session.write(writer);
             }
-            Operation::Release { target, token, api } => {
+            LockOperation::Release { target, token, api } => {
                 writer.u8(3);
                 target.write(writer);
                 writer.u64(token);
                 writer.u8(api as u8);
             }
-            Operation::CancelWait { target } => {
+            LockOperation::CancelWait { target } => {
                 writer.u8(4);
                 target.write(writer);
             }
-            Operation::EndSession { session } => {
+            LockOperation::EndSession { session } => {
                 writer.u8(5);
                 session.write(writer);
             }
-            Operation::Expire { version } => {
+            LockOperation::Expire { version } => {
                 writer.u8(6);
                 writer.u64(version);
             }
@@ -136,21 +134,21 @@ impl<'a> LockChange<'a> {
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let at_ms = reader.u64()?;
         let operation = match reader.u8()? {
-            1 => Operation::Acquire(Acquire::read(reader)?),
-            2 => Operation::Renew {
-                target: Target::read(reader)?,
+            1 => LockOperation::Acquire(Acquire::read(reader)?),
+            2 => LockOperation::Renew {
+                target: LockTarget::read(reader)?,
                 token: reader.u64()?,
                 lease_ms: reader.u32()?,
                 session: Session::read(reader)?,
             },
-            3 => Operation::Release {
-                target: Target::read(reader)?,
+            3 => LockOperation::Release {
+                target: LockTarget::read(reader)?,
                 token: reader.u64()?,
                 api: Api::read(reader)?,
             },
-            4 => Operation::CancelWait { target: Target::read(reader)? },
-            5 => Operation::EndSession { session: Session::read(reader)? },
-            6 => Operation::Expire { version: reader.u64()? },
+            4 => LockOperation::CancelWait { target: LockTarget::read(reader)? },
+            5 => LockOperation::EndSession { session: Session::read(reader)? },
+            6 => LockOperation::Expire { version: reader.u64()? },
             _ => return Err("unknown lock operation"),
         };
         Ok(Self { at_ms, operation })
@@ -158,11 +156,11 @@ impl<'a> LockChange<'a> {
 
     /// Whether it may add a claim.
     pub fn may_grow(&self) -> bool {
-        matches!(self.operation, Operation::Acquire(acquire) if !acquire.is_refresh())
+        matches!(self.operation, LockOperation::Acquire(acquire) if !acquire.is_refresh())
     }
 }
 
-impl<'a> Target<'a> {
+impl<'a> LockTarget<'a> {
     pub fn key(&self) -> LockKey {
         LockKey { name: self.name.into(), lock_type: self.lock_type }
     }
@@ -183,7 +181,7 @@ impl<'a> Acquire<'a> {
     /// a claim that cannot exist, because no lock has an empty name. Every release applies it.
     pub const fn adoption(cluster: u64) -> Self {
         Self {
-            target: Target { lock_type: LockType::Mutex, name: "", owner: "" },
+            target: LockTarget { lock_type: LockType::Mutex, name: "", owner: "" },
             address: "",
             api: Api::Typed,
             session: Session::NONE,
@@ -216,7 +214,7 @@ impl<'a> Acquire<'a> {
 
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         Ok(Self {
-            target: Target::read(reader)?,
+            target: LockTarget::read(reader)?,
             address: reader.text()?,
             api: Api::read(reader)?,
             session: Session::read(reader)?,

@@ -1,12 +1,12 @@
 //! Lock commands for the tests that cover all resource kinds.
 
-use super::change::{Acquire, LockChange, Operation, Target};
+use super::change::{Acquire, LockChange, LockOperation, LockTarget};
 use super::claim::{Api, LockType, Session};
 use crate::durable::command::Command;
 use bytes::Bytes;
 
-pub const fn target(owner: &str) -> Target<'_> {
-    Target { lock_type: LockType::Reentrant, name: "k", owner }
+pub const fn target(owner: &str) -> LockTarget<'_> {
+    LockTarget { lock_type: LockType::Reentrant, name: "k", owner }
 }
 
 pub const fn session(id: u64) -> Session {
@@ -29,21 +29,21 @@ pub const fn acquire(owner: &str, api: Api, id: u64) -> Acquire<'_> {
     }
 }
 
-pub fn encode(operation: Operation<'_>) -> Bytes {
+pub fn encode(operation: LockOperation<'_>) -> Bytes {
     Command::Lock(LockChange { at_ms: 0, operation }).encode()
 }
 
 /// Uses every operation, and leaves a holder and a waiter.
 pub fn commands() -> Vec<Bytes> {
     let operations = [
-        Operation::Acquire(acquire("a", Api::Nacos, 1)),
-        Operation::Acquire(acquire("b", Api::Typed, 2)),
-        Operation::Acquire(Acquire { address: "::1", ..acquire("c", Api::Nacos, 3) }),
-        Operation::Renew { target: target("a"), token: 2, lease_ms: 120, session: session(4) },
-        Operation::Release { target: target("a"), token: 0, api: Api::Nacos },
-        Operation::CancelWait { target: target("d") },
-        Operation::EndSession { session: session(4) },
-        Operation::Expire { version: 3 },
+        LockOperation::Acquire(acquire("a", Api::Nacos, 1)),
+        LockOperation::Acquire(acquire("b", Api::Typed, 2)),
+        LockOperation::Acquire(Acquire { address: "::1", ..acquire("c", Api::Nacos, 3) }),
+        LockOperation::Renew { target: target("a"), token: 2, lease_ms: 120, session: session(4) },
+        LockOperation::Release { target: target("a"), token: 0, api: Api::Nacos },
+        LockOperation::CancelWait { target: target("d") },
+        LockOperation::EndSession { session: session(4) },
+        LockOperation::Expire { version: 3 },
     ];
     operations.map(encode).into()
 }

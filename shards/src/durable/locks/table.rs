@@ -16,9 +16,8 @@ pub struct LockTable {
     holders: usize,
 }
 
-/// Selects one claim of a lock.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Select<'a> {
+pub(super) enum ClaimSelector<'a> {
     Holder,
     FirstWaiter,
     Waiter { owner: &'a str },
@@ -67,7 +66,7 @@ impl LockTable {
     pub(super) fn take(
         &mut self,
         key: &LockKey,
-        select: Select<'_>,
+        select: ClaimSelector<'_>,
         records: &mut Vec<Record>,
     ) -> Option<Claim> {
         let lock = self.locks.get_mut(key)?;
@@ -76,10 +75,10 @@ impl LockTable {
             lock.waiters.remove(position)
         };
         let claim = match select {
-            Select::Holder => lock.holder.take(),
-            Select::FirstWaiter => take_waiter(&|_| true),
-            Select::Waiter { owner } => take_waiter(&|claim| *claim.owner == *owner),
-            Select::Version(version) => {
+            ClaimSelector::Holder => lock.holder.take(),
+            ClaimSelector::FirstWaiter => take_waiter(&|_| true),
+            ClaimSelector::Waiter { owner } => take_waiter(&|claim| *claim.owner == *owner),
+            ClaimSelector::Version(version) => {
                 let holder = lock.holder.take_if(|claim| claim.version == version);
                 holder.or_else(|| take_waiter(&|claim| claim.version == version))
             }

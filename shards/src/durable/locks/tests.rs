@@ -16,29 +16,29 @@ impl Fixture {
         Self { state: ReplicatedState::new(Arc::default()), disk: BTreeMap::new() }
     }
 
-    fn apply_encoded(&mut self, command: &[u8]) -> Outcome {
+    fn apply_encoded(&mut self, command: &[u8]) -> LockOutcome {
         let mut records = Vec::new();
-        let answer = self.state.apply(1, command, &mut records);
+        let reply = self.state.apply(1, command, &mut records);
         for Record { key, value, .. } in records {
             match value {
                 Some(value) => self.disk.insert(key, value),
                 None => self.disk.remove(&key),
             };
         }
-        let CommandReply::Lock(outcome) = answer else { panic!("{answer:?}") };
+        let CommandReply::Lock(outcome) = reply else { panic!("{reply:?}") };
         outcome
     }
 
-    fn apply(&mut self, operation: Operation<'_>) -> Outcome {
+    fn apply(&mut self, operation: LockOperation<'_>) -> LockOutcome {
         self.apply_encoded(&encode(operation))
     }
 
-    fn acquire(&mut self, acquire: Acquire<'_>) -> Outcome {
-        self.apply(Operation::Acquire(acquire))
+    fn acquire(&mut self, acquire: Acquire<'_>) -> LockOutcome {
+        self.apply(LockOperation::Acquire(acquire))
     }
 
-    fn release(&mut self, owner: &str) -> Outcome {
-        self.apply(Operation::Release { target: target(owner), token: 0, api: Api::Nacos })
+    fn release(&mut self, owner: &str) -> LockOutcome {
+        self.apply(LockOperation::Release { target: target(owner), token: 0, api: Api::Nacos })
     }
 
     fn holder(&self) -> Option<&Claim> {
@@ -55,8 +55,8 @@ impl Fixture {
     }
 }
 
-fn token(outcome: Outcome) -> u64 {
-    let Outcome::Held { token, .. } = outcome else { panic!("{outcome:?}") };
+fn token(outcome: LockOutcome) -> u64 {
+    let LockOutcome::Held { token, .. } = outcome else { panic!("{outcome:?}") };
     token
 }
 
@@ -65,16 +65,16 @@ fn only_a_reentrant_lock_counts_acquisitions() {
     let mut locks = Fixture::new();
     let token = token(locks.acquire(acquire("a", Api::Nacos, 1)));
     let again = locks.acquire(acquire("a", Api::Nacos, 1));
-    assert_eq!(again, Outcome::Held { token, hold_count: 2, lease_ms: 100 });
-    assert_eq!(locks.release("b"), Outcome::NotFound);
-    assert_eq!(locks.release("a"), Outcome::Released { hold_count: 1 });
-    assert_eq!(locks.release("a"), Outcome::Released { hold_count: 0 });
+    assert_eq!(again, LockOutcome::Held { token, hold_count: 2, lease_ms: 100 });
+    assert_eq!(locks.release("b"), LockOutcome::NotFound);
+    assert_eq!(locks.release("a"), LockOutcome::Released { hold_count: 1 });
+    assert_eq!(locks.release("a"), LockOutcome::Released { hold_count: 0 });
     assert_eq!(locks.disk.len(), 1, "only the header is left");
     for lock_type in [LockType::Mutex, LockType::NonReentrant] {
-        let target = Target { lock_type, ..target("a") };
+        let target = LockTarget { lock_type, ..target("a") };
         let once = Acquire { target, queue_ms: 0, ..acquire("a", Api::Nacos, 1) };
-        assert!(matches!(locks.acquire(once), Outcome::Held { .. }));
-        assert_eq!(locks.acquire(once), Outcome::Busy);
+        assert!(matches!(locks.acquire(once), LockOutcome::Held { .. }));
+        assert_eq!(locks.acquire(once), LockOutcome::Busy);
     }
 }
 
@@ -85,32 +85,45 @@ fn an_offered_lock_is_reserved_until_the_offer_expires() {
         locks.acquire(acquire(owner, Api::Nacos, id));
     }
     locks.release("a");
-    let [Event::Offered { version, .. }] = locks.state.take_lock_events()[..] else { panic!() };
+    let [LockEvent::Offered { version, .. }] = locks.state.take_lock_events()[..] else { panic!() };
     assert_eq!(
         locks.state.locks().table().timeouts_from(version).next(),
         Some((version, OFFER_MS))
     );
-    assert_eq!(locks.acquire(acquire("c", Api::Nacos, 3)), Outcome::Queued { position: 1 });
+    assert_eq!(locks.acquire(acquire("c", Api::Nacos, 3)), LockOutcome::Queued { position: 1 });
     assert_eq!(
         locks.acquire(Acquire { queue_ms: 0, ..acquire("d", Api::Typed, 4) }),
-        Outcome::Busy
+        LockOutcome::Busy
     );
-    assert_eq!(locks.apply(Operation::Expire { version }), Outcome::Removed);
-    assert!(matches!(locks.acquire(acquire("c", Api::Nacos, 3)), Outcome::Held { .. }));
+    assert_eq!(locks.apply(LockOperation::Expire { version }), LockOutcome::Removed);
+    assert!(matches!(locks.acquire(acquire("c", Api::Nacos, 3)), LockOutcome::Held { .. }));
 }
 
 #[test]
-fn a_renewal_defeats_an_earlier_expiry_and_never_shortens_the_lease() {
+fn renewal_cancels_pending_expiry_and_never_shortens_lease() {
     let mut locks = Fixture::new();
     let token = token(locks.acquire(acquire("a", Api::Nacos, 1)));
     let version = locks.holder().unwrap().version;
-    let renew =
-        |token| Operation::Renew { target: target("a"), token, lease_ms: 1, session: session(2) };
-    assert_eq!(locks.apply(renew(token + 1)), Outcome::NotFound);
-    assert_eq!(locks.apply(renew(token)), Outcome::Held { token, hold_count: 1, lease_ms: 100 });
-    assert_eq!(locks.apply(Operation::Expire { version }), Outcome::NotFound);
-    assert_eq!(locks.apply(Operation::EndSession { session: session(1) }), Outcome::NotFound);
-    assert_eq!(locks.apply(Operation::EndSession { session: session(2) }), Outcome::Removed);
+    let renew = |token| LockOperation::Renew {
+        target: target("a"),
+        token,
+        lease_ms: 1,
+        session: session(2),
+    };
+    assert_eq!(locks.apply(renew(token + 1)), LockOutcome::NotFound);
+    assert_eq!(
+        locks.apply(renew(token)),
+        LockOutcome::Held { token, hold_count: 1, lease_ms: 100 }
+    );
+    assert_eq!(locks.apply(LockOperation::Expire { version }), LockOutcome::NotFound);
+    assert_eq!(
+        locks.apply(LockOperation::EndSession { session: session(1) }),
+        LockOutcome::NotFound
+    );
+    assert_eq!(
+        locks.apply(LockOperation::EndSession { session: session(2) }),
+        LockOutcome::Removed
+    );
 }
 
 #[test]
@@ -119,11 +132,14 @@ fn a_duplicate_acquisition_returns_the_same_grant() {
     let first = locks.acquire(acquire("a", Api::Typed, 1));
     assert_eq!(locks.acquire(acquire("a", Api::Typed, 2)), first);
     for id in [1, 2] {
-        assert_eq!(locks.apply(Operation::EndSession { session: session(id) }), Outcome::NotFound);
+        assert_eq!(
+            locks.apply(LockOperation::EndSession { session: session(id) }),
+            LockOutcome::NotFound
+        );
     }
     locks.release("a");
     let refresh = Acquire { is_retry: true, ..acquire("a", Api::Typed, 1) };
-    assert_eq!(locks.acquire(refresh), Outcome::NotFound);
+    assert_eq!(locks.acquire(refresh), LockOutcome::NotFound);
     let retry = |id| Acquire { is_retry: true, ..acquire("b", Api::Nacos, id) };
     let first = locks.acquire(retry(3));
     assert_eq!(locks.acquire(retry(4)), first);
@@ -134,9 +150,9 @@ fn an_adoption_changes_only_the_cluster() {
     let mut locks = Fixture::new();
     locks.acquire(acquire("a", Api::Typed, 1));
     let (header, holder) = (locks.state.locks().header(), locks.holder().cloned());
-    assert_eq!(locks.acquire(Acquire::adoption(11)), Outcome::NotFound);
+    assert_eq!(locks.acquire(Acquire::adoption(11)), LockOutcome::NotFound);
     let locks = locks.restarted();
-    assert_eq!(locks.state.locks().header(), Header { cluster: 11, ..header });
+    assert_eq!(locks.state.locks().header(), LockHeader { cluster: 11, ..header });
     assert_eq!((locks.holder().cloned(), locks.state.locks().table().claims()), (holder, 1));
 }
 
@@ -147,18 +163,18 @@ fn limits_reject_only_new_claims() {
         |owner| Acquire { claims_max: 3, waiters_max: 1, ..acquire(owner, Api::Typed, 1) };
     locks.acquire(limited("a"));
     locks.acquire(limited("b"));
-    assert_eq!(locks.acquire(limited("c")), Outcome::TooManyWaiters);
-    let other = |name| Acquire { target: Target { name, ..target("a") }, ..limited("a") };
-    assert!(matches!(locks.acquire(other("x")), Outcome::Held { .. }));
-    assert_eq!(locks.acquire(other("y")), Outcome::TooManyClaims);
-    assert_eq!(locks.acquire(limited("b")), Outcome::Queued { position: 0 });
+    assert_eq!(locks.acquire(limited("c")), LockOutcome::TooManyWaiters);
+    let other = |name| Acquire { target: LockTarget { name, ..target("a") }, ..limited("a") };
+    assert!(matches!(locks.acquire(other("x")), LockOutcome::Held { .. }));
+    assert_eq!(locks.acquire(other("y")), LockOutcome::TooManyClaims);
+    assert_eq!(locks.acquire(limited("b")), LockOutcome::Queued { position: 0 });
 }
 
 #[test]
 fn tokens_follow_the_clock_forwards_but_not_backwards() {
     let mut locks = Fixture::new();
     let tokens = [2_000, 1_000, u64::MAX, 3_000].map(|at_ms| {
-        let operation = Operation::Acquire(acquire("a", Api::Nacos, 1));
+        let operation = LockOperation::Acquire(acquire("a", Api::Nacos, 1));
         let outcome = locks.apply_encoded(&Command::Lock(LockChange { at_ms, operation }).encode());
         locks.release("a");
         token(outcome)
@@ -214,11 +230,11 @@ proptest! {
             let version = locks.state.locks().table().timeouts_from(0).nth(index);
             let is_acquire = step <= 2;
             locks.apply(match step {
-                0..=2 => Operation::Acquire(acquire(owner, api, id)),
-                3 => Operation::Release { target: target(owner), token: 0, api },
-                4 => Operation::CancelWait { target: target(owner) },
-                5 => Operation::EndSession { session: session(id) },
-                _ => Operation::Expire { version: version.map_or(0, |(version, _)| version) },
+                0..=2 => LockOperation::Acquire(acquire(owner, api, id)),
+                3 => LockOperation::Release { target: target(owner), token: 0, api },
+                4 => LockOperation::CancelWait { target: target(owner) },
+                5 => LockOperation::EndSession { session: session(id) },
+                _ => LockOperation::Expire { version: version.map_or(0, |(version, _)| version) },
             });
             let after = locks.state.locks().table().get(&target("").key()).cloned();
             let after = after.unwrap_or_default();

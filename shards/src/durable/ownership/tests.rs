@@ -47,8 +47,8 @@ impl Store {
 
     /// Returns the number of changes that listeners are notified of.
     fn apply(&mut self, command: &[u8]) -> usize {
-        let answer = self.state.apply(1, command, &mut self.records);
-        assert!(matches!(answer, CommandReply::Done { .. }), "{answer:?}");
+        let reply = self.state.apply(1, command, &mut self.records);
+        assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
         self.state.publish().len()
     }
 

@@ -20,10 +20,11 @@ pub fn commands() -> Vec<Bytes> {
     let (service, ip, port) = (SERVICE, "127.0.0.1", 1);
     let instance = Instance { ip: Some(ip.into()), port: port.into(), ..Instance::default() };
     let now = Now { tick_ms: 0, unix_ms: 0 };
-    let mut form = Writer::default();
-    Host::new(&instance, &service.key(), &mut IdGenerator::new(Core(0)), now).encode(&mut form);
-    let form = form.finish();
-    let texts = SettingsDraft { protect_threshold_bits: 0, metadata: "{}", selector: NO_SELECTOR };
+    let mut encoded = Writer::default();
+    Host::new(&instance, &service.key(), &mut IdGenerator::new(Core(0)), now).encode(&mut encoded);
+    let encoded = encoded.finish();
+    let settings =
+        SettingsDraft { protect_threshold_bits: 0, metadata: "{}", selector: NO_SELECTOR };
     let cluster = ClusterDraft {
         name: "DEFAULT",
         check_port: 2,
@@ -37,13 +38,13 @@ pub fn commands() -> Vec<Bytes> {
         enabled: Some(false),
         metadata: None,
     };
-    let places =
+    let instances =
         InstanceRef::list([InstanceRef { ip, port, cluster: "DEFAULT", seen: 0 }].into_iter());
     let changes = [
-        NamingChange::Create { service, seen: 0, ephemeral: false, settings: texts },
-        NamingChange::Register { service, instance: EncodedInstance(&form) },
+        NamingChange::Create { service, seen: 0, ephemeral: false, settings },
+        NamingChange::Register { service, instance: EncodedInstance(&encoded) },
         NamingChange::SetCluster { service, cluster },
-        NamingChange::Edit { service, edit, instances: InstanceRefs::new(&places) },
+        NamingChange::Edit { service, edit, instances: InstanceRefs::new(&instances) },
     ];
     changes.map(|change| Command::Naming(change).encode()).into()
 }

@@ -25,7 +25,6 @@ fn instance_key(service: &ServiceKey, ip: &str, port: i32) -> Bytes {
     key.finish().into()
 }
 
-/// The record of a persistent instance.
 pub fn instance(service: &ServiceKey, stored: &PersistentInstance) -> Record {
     let mut writer = value(128);
     writer.u64(stored.revision);
@@ -33,12 +32,10 @@ pub fn instance(service: &ServiceKey, stored: &PersistentInstance) -> Record {
     put(Table::Instance, instance_key(service, stored.host.ip(), stored.host.port()), writer)
 }
 
-/// The deleted record of a persistent instance.
 pub fn delete_instance(service: &ServiceKey, ip: &str, port: i32) -> Record {
     delete(Table::Instance, instance_key(service, ip, port))
 }
 
-/// Decodes the record from [`instance`].
 pub fn read_instance(
     key: &[u8],
     value: &[u8],
@@ -63,7 +60,6 @@ fn service_key(service: &ServiceKey) -> Bytes {
     key.finish().into()
 }
 
-/// The record of a service's settings.
 pub fn service(service: &ServiceKey, explicit: &ExplicitSettings) -> Record {
     let ExplicitSettings { revision, ephemeral, settings, clusters } = explicit;
     let mut writer = value(settings.metadata.len() + settings.selector.len() + 64);
@@ -89,22 +85,20 @@ pub fn service(service: &ServiceKey, explicit: &ExplicitSettings) -> Record {
     put(Table::Metadata, service_key(service), writer)
 }
 
-/// The deleted record of a service's settings.
 pub fn delete_service(service: &ServiceKey) -> Record {
     delete(Table::Metadata, service_key(service))
 }
 
-fn override_key(service: &ServiceKey, over: &Override) -> Bytes {
-    let mut key = Writer::with_capacity(service.text().len() + over.ip.len() + 32);
+fn override_key(service: &ServiceKey, value: &Override) -> Bytes {
+    let mut key = Writer::with_capacity(service.text().len() + value.ip.len() + 32);
     key.u8(INSTANCE);
     ServiceRef::from_key(service).write(&mut key);
-    key.text(&over.ip);
-    key.u64(u64::from(over.port as u32));
-    key.text(&over.cluster);
+    key.text(&value.ip);
+    key.u64(u64::from(value.port as u32));
+    key.text(&value.cluster);
     key.finish().into()
 }
 
-/// The record of an override.
 pub fn instance_metadata(service: &ServiceKey, over: &Override) -> Record {
     let mut writer = value(128);
     writer.u64(over.revision);
@@ -114,9 +108,8 @@ pub fn instance_metadata(service: &ServiceKey, over: &Override) -> Record {
     put(Table::Metadata, override_key(service, over), writer)
 }
 
-/// The deleted record of an override.
-pub fn delete_override(service: &ServiceKey, over: &Override) -> Record {
-    delete(Table::Metadata, override_key(service, over))
+pub fn delete_override(service: &ServiceKey, value: &Override) -> Record {
+    delete(Table::Metadata, override_key(service, value))
 }
 
 /// The content of a record of [`Table::Metadata`].

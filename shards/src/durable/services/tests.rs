@@ -40,25 +40,25 @@ impl Fixture {
     fn new() -> Self {
         let mut state = ReplicatedState::new(Arc::default());
         state.loaded();
-        state.touched_slots();
+        state.take_touched_slots();
         Self { state, disk: BTreeMap::new() }
     }
 
     fn change(&mut self, change: NamingChange<'_>) -> CommandReply {
         let mut records = Vec::new();
-        let answer = self.state.apply(1, &Command::Naming(change).encode(), &mut records);
+        let reply = self.state.apply(1, &Command::Naming(change).encode(), &mut records);
         for Record { table, key, value } in records {
             match value {
                 Some(value) => _ = self.disk.insert((table, key), value),
                 None => _ = self.disk.remove(&(table, key)),
             }
         }
-        answer
+        reply
     }
 
     fn register(&mut self, ip: &str, healthy: bool) -> CommandReply {
-        let form = encoded(ip, 80, healthy);
-        self.change(NamingChange::Register { service: SERVICE, instance: EncodedInstance(&form) })
+        let host = encoded(ip, 80, healthy);
+        self.change(NamingChange::Register { service: SERVICE, instance: EncodedInstance(&host) })
     }
 
     fn entry(&mut self) -> Option<Arc<Entry>> {
@@ -67,18 +67,18 @@ impl Fixture {
     }
 
     fn edit(&mut self, ip: &str, edit: EditDraft<'_>) -> CommandReply {
-        let place = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen: 0 };
-        let places = InstanceRef::list(std::iter::once(place));
+        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen: 0 };
+        let instances = InstanceRef::list(std::iter::once(instance));
         self.change(NamingChange::Edit {
             service: SERVICE,
             edit,
-            instances: InstanceRefs::new(&places),
+            instances: InstanceRefs::new(&instances),
         })
     }
 
     fn set_health(&mut self, ip: &str, healthy: bool, seen: u64) -> CommandReply {
-        let flip = HealthChange { service: SERVICE, ip, port: 80, healthy, seen };
-        let list = HealthChange::list(std::iter::once(flip));
+        let change = HealthChange { service: SERVICE, ip, port: 80, healthy, seen };
+        let list = HealthChange::list(std::iter::once(change));
         self.change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
     }
 
@@ -99,9 +99,9 @@ impl Fixture {
     }
 }
 
-fn rejected(answer: CommandReply) -> Code {
-    match answer {
-        CommandReply::Rejected(refused) => refused.code,
+fn rejected(reply: CommandReply) -> Code {
+    match reply {
+        CommandReply::Rejected(rejection) => rejection.code,
         done => panic!("{done:?}"),
     }
 }
@@ -113,76 +113,80 @@ fn patch(weight: Option<f64>, metadata: Option<&str>) -> EditDraft<'_> {
 
 #[test]
 fn batch_is_published_atomically_and_marks_its_slot() {
-    let mut bench = Fixture::new();
-    assert_eq!(bench.register("10.0.0.2", true), CommandReply::Done { revision: 1 });
-    assert_eq!(bench.register("10.0.0.1", false), CommandReply::Done { revision: 2 });
-    assert_eq!(bench.register("10.0.0.1", false), CommandReply::Done { revision: 2 }, "unchanged");
-    let services = bench.state.tables().services();
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.register("10.0.0.2", true), CommandReply::Done { revision: 1 });
+    assert_eq!(fixture.register("10.0.0.1", false), CommandReply::Done { revision: 2 });
+    assert_eq!(
+        fixture.register("10.0.0.1", false),
+        CommandReply::Done { revision: 2 },
+        "unchanged"
+    );
+    let services = fixture.state.tables().services();
     assert_eq!((services.get(&SERVICE.key()), services.version()), (None, 0));
-    let entry = bench.entry().unwrap();
-    let ips: Vec<_> = entry.instances.iter().map(|kept| kept.host.ip()).collect();
+    let entry = fixture.entry().unwrap();
+    let ips: Vec<_> = entry.instances.iter().map(|stored| stored.host.ip()).collect();
     assert_eq!(ips, ["10.0.0.1", "10.0.0.2"]);
-    assert_eq!(*bench.state.touched_slots(), [SERVICE.key().slot()]);
-    assert_eq!(bench.state.tables().services().version(), 1);
-    bench.state.publish();
-    assert_eq!((*bench.state.touched_slots()).len(), 0);
-    let gone = |ip| NamingChange::Deregister { service: SERVICE, ip, port: 80 };
-    bench.change(gone("10.0.0.1"));
-    bench.change(gone("10.0.0.1"));
-    bench.change(gone("10.0.0.2"));
-    assert_eq!((bench.entry(), bench.disk.len()), (None, 1), "only the revision is left");
-    assert_eq!(bench.state.service_counts(), (0, 0, 0));
+    assert_eq!(*fixture.state.take_touched_slots(), [SERVICE.key().slot()]);
+    assert_eq!(fixture.state.tables().services().version(), 1);
+    fixture.state.publish();
+    assert_eq!((*fixture.state.take_touched_slots()).len(), 0);
+    let deregister = |ip| NamingChange::Deregister { service: SERVICE, ip, port: 80 };
+    fixture.change(deregister("10.0.0.1"));
+    fixture.change(deregister("10.0.0.1"));
+    fixture.change(deregister("10.0.0.2"));
+    assert_eq!((fixture.entry(), fixture.disk.len()), (None, 1), "only the revision is left");
+    assert_eq!(fixture.state.service_counts(), (0, 0, 0));
 }
 
 #[test]
 fn health_change_applies_only_to_checked_registration() {
-    let mut bench = Fixture::new();
-    bench.register("10.0.0.1", true);
-    let healthy = |bench: &mut Fixture| bench.entry().unwrap().instances[0].host.healthy();
-    assert_eq!(bench.set_health("10.0.0.1", false, 1), CommandReply::Done { revision: 2 });
+    let mut fixture = Fixture::new();
+    fixture.register("10.0.0.1", true);
+    let healthy = |fixture: &mut Fixture| fixture.entry().unwrap().instances[0].host.healthy();
+    assert_eq!(fixture.set_health("10.0.0.1", false, 1), CommandReply::Done { revision: 2 });
     assert_eq!(
-        bench.set_health("10.0.0.1", false, 1),
+        fixture.set_health("10.0.0.1", false, 1),
         CommandReply::Done { revision: 2 },
         "already unhealthy"
     );
-    assert!(!healthy(&mut bench));
-    assert_eq!(bench.set_health("10.0.0.1", true, 1), CommandReply::Done { revision: 3 });
-    bench.set_health("10.0.0.1", false, 1);
-    bench.register("10.0.0.1", true);
-    let revision = bench.entry().unwrap().instances[0].revision;
+    assert!(!healthy(&mut fixture));
+    assert_eq!(fixture.set_health("10.0.0.1", true, 1), CommandReply::Done { revision: 3 });
+    fixture.set_health("10.0.0.1", false, 1);
+    fixture.register("10.0.0.1", true);
+    let revision = fixture.entry().unwrap().instances[0].revision;
     assert_eq!(
-        bench.set_health("10.0.0.1", false, 1),
+        fixture.set_health("10.0.0.1", false, 1),
         CommandReply::Done { revision },
         "the registration was replaced"
     );
-    assert!(healthy(&mut bench));
-    bench.set_health("10.0.0.9", false, 1);
+    assert!(healthy(&mut fixture));
+    fixture.set_health("10.0.0.9", false, 1);
 }
 
 #[test]
 fn service_create_and_remove_check_the_revision() {
-    let mut bench = Fixture::new();
+    let mut fixture = Fixture::new();
     let create = |seen, ephemeral| NamingChange::Create {
         service: SERVICE,
         seen,
         ephemeral,
         settings: SETTINGS,
     };
-    assert_eq!(bench.change(create(0, true)), CommandReply::Done { revision: 1 });
-    assert_eq!(rejected(bench.change(create(0, true))), Code::ServiceAlreadyExist);
-    assert_eq!(rejected(bench.register("10.0.0.1", true)), Code::InvalidParam, "of clients");
-    assert_eq!(bench.change(create(1, false)), CommandReply::Done { revision: 2 });
-    bench.register("10.0.0.1", true);
+    assert_eq!(fixture.change(create(0, true)), CommandReply::Done { revision: 1 });
+    assert_eq!(rejected(fixture.change(create(0, true))), Code::ServiceAlreadyExist);
+    assert_eq!(rejected(fixture.register("10.0.0.1", true)), Code::InvalidParam, "of clients");
+    assert_eq!(fixture.change(create(1, false)), CommandReply::Done { revision: 2 });
+    fixture.register("10.0.0.1", true);
     let remove = |seen| NamingChange::Remove { service: SERVICE, seen };
-    assert_eq!(rejected(bench.change(remove(2))), Code::ServiceDeleteFailure);
-    bench.change(NamingChange::Deregister { service: SERVICE, ip: "10.0.0.1", port: 80 });
-    assert_eq!(rejected(bench.change(remove(1))), Code::ServiceDeleteFailure, "changed since");
-    assert!(matches!(bench.change(remove(2)), CommandReply::Done { .. }));
-    assert!(matches!(bench.change(remove(2)), CommandReply::Done { .. }), "and again");
-    assert_eq!(bench.entry(), None);
-    bench.register("10.0.0.1", true);
-    bench.change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
-    let explicit = bench.entry().unwrap().explicit.clone().unwrap();
+    assert_eq!(rejected(fixture.change(remove(2))), Code::ServiceDeleteFailure);
+    fixture.change(NamingChange::Deregister { service: SERVICE, ip: "10.0.0.1", port: 80 });
+    assert_eq!(rejected(fixture.change(remove(1))), Code::ServiceDeleteFailure, "changed since");
+    assert!(matches!(fixture.change(remove(2)), CommandReply::Done { .. }));
+    assert!(matches!(fixture.change(remove(2)), CommandReply::Done { .. }), "and again");
+    assert_eq!(fixture.entry(), None);
+    fixture.register("10.0.0.1", true);
+    fixture.change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
+    let explicit = fixture.entry().unwrap().explicit.clone().unwrap();
     assert!(!explicit.ephemeral && explicit.settings.protect_threshold == 0.5);
     let cluster = ClusterDraft {
         name: "c",
@@ -191,9 +195,9 @@ fn service_create_and_remove_check_the_revision() {
         checker: "{\"type\":\"NONE\"}",
         metadata: "{}",
     };
-    bench.change(NamingChange::SetCluster { service: SERVICE, cluster });
-    bench.change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
-    let entry = bench.entry().unwrap();
+    fixture.change(NamingChange::SetCluster { service: SERVICE, cluster });
+    fixture.change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
+    let entry = fixture.entry().unwrap();
     assert_eq!(
         entry.checker("c"),
         (replicated::Checker::None, Some(81)),
@@ -204,79 +208,79 @@ fn service_create_and_remove_check_the_revision() {
 
 #[test]
 fn edit_modes_combine_with_existing_override() {
-    let mut bench = Fixture::new();
+    let mut fixture = Fixture::new();
     let ip = "10.0.0.1";
-    bench.edit(ip, patch(Some(2.0), Some("{\"a\":\"1\"}")));
-    bench.edit(ip, patch(None, Some("{\"b\":\"2\"}")));
+    fixture.edit(ip, patch(Some(2.0), Some("{\"a\":\"1\"}")));
+    fixture.edit(ip, patch(None, Some("{\"b\":\"2\"}")));
     let merge = EditDraft { mode: EditMode::Merge, ..patch(None, Some("{\"c\":\"3\"}")) };
-    bench.edit(ip, merge);
-    let shown = |bench: &mut Fixture| {
-        let over = bench.entry().unwrap().overrides[0].clone();
+    fixture.edit(ip, merge);
+    let current = |fixture: &mut Fixture| {
+        let over = fixture.entry().unwrap().overrides[0].clone();
         (over.weight, over.enabled, replicated::pairs_json(&over.metadata))
     };
-    assert_eq!(shown(&mut bench), (Some(2.0), None, "{\"b\":\"2\",\"c\":\"3\"}".into()));
+    assert_eq!(current(&mut fixture), (Some(2.0), None, "{\"b\":\"2\",\"c\":\"3\"}".into()));
     let without = EditDraft { mode: EditMode::RemoveKeys, ..patch(None, Some("{\"b\":\"\"}")) };
-    bench.edit(ip, without);
-    assert_eq!(shown(&mut bench), (Some(2.0), None, "{\"c\":\"3\"}".into()));
+    fixture.edit(ip, without);
+    assert_eq!(current(&mut fixture), (Some(2.0), None, "{\"c\":\"3\"}".into()));
     let enabled = Some(false);
-    bench.edit(ip, EditDraft { mode: EditMode::Replace, enabled, ..patch(None, None) });
-    assert_eq!(shown(&mut bench), (None, enabled, "{}".into()));
-    assert_eq!(rejected(bench.edit(ip, patch(None, Some("[]")))), Code::InvalidParam);
+    fixture.edit(ip, EditDraft { mode: EditMode::Replace, enabled, ..patch(None, None) });
+    assert_eq!(current(&mut fixture), (None, enabled, "{}".into()));
+    assert_eq!(rejected(fixture.edit(ip, patch(None, Some("[]")))), Code::InvalidParam);
     let many: Vec<_> = (0..=OVERRIDE_KEYS_MAX).map(|key| format!("\"{key}\":\"\"")).collect();
     let many = format!("{{{}}}", many.join(","));
-    assert_eq!(rejected(bench.edit(ip, patch(None, Some(&many)))), Code::OverThreshold);
-    let revision = bench.entry().unwrap().overrides[0].revision;
+    assert_eq!(rejected(fixture.edit(ip, patch(None, Some(&many)))), Code::OverThreshold);
+    let revision = fixture.entry().unwrap().overrides[0].revision;
     for (seen, left) in [(revision - 1, 1), (revision, 0), (revision, 0)] {
-        let place = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen };
-        let places = InstanceRef::list(std::iter::once(place));
-        bench.change(NamingChange::RemoveOverrides {
+        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen };
+        let instances = InstanceRef::list(std::iter::once(instance));
+        fixture.change(NamingChange::RemoveOverrides {
             service: SERVICE,
-            instances: InstanceRefs::new(&places),
+            instances: InstanceRefs::new(&instances),
         });
-        assert_eq!(bench.state.service_counts(), (0, 0, left));
+        assert_eq!(fixture.state.service_counts(), (0, 0, left));
     }
 }
 
 #[test]
 fn exceeding_limits_is_rejected() {
-    let mut bench = Fixture::new();
-    bench.register("10.0.0.1", true);
-    bench.state.kinds.services.instances = INSTANCES_MAX;
-    assert_eq!(rejected(bench.register("10.0.0.2", true)), Code::OverThreshold);
+    let mut fixture = Fixture::new();
+    fixture.register("10.0.0.1", true);
+    fixture.state.kinds.services.instances = INSTANCES_MAX;
+    assert_eq!(rejected(fixture.register("10.0.0.2", true)), Code::OverThreshold);
     assert!(
-        matches!(bench.register("10.0.0.1", false), CommandReply::Done { .. }),
+        matches!(fixture.register("10.0.0.1", false), CommandReply::Done { .. }),
         "an existing one can be replaced"
     );
-    bench.state.kinds.services.explicit = EXPLICIT_MAX;
+    fixture.state.kinds.services.explicit = EXPLICIT_MAX;
     let update = NamingChange::Update { service: SERVICE, settings: SETTINGS };
-    assert_eq!(rejected(bench.change(update)), Code::OverThreshold);
-    bench.state.kinds.services.overrides = OVERRIDES_MAX;
-    assert_eq!(rejected(bench.edit("10.0.0.1", patch(None, None))), Code::OverThreshold);
+    assert_eq!(rejected(fixture.change(update)), Code::OverThreshold);
+    fixture.state.kinds.services.overrides = OVERRIDES_MAX;
+    assert_eq!(rejected(fixture.edit("10.0.0.1", patch(None, None))), Code::OverThreshold);
 }
 
 /// Loading the same records again must not count as a change: owner cores are not notified.
 #[test]
 fn reopened_store_has_the_same_state() {
-    let mut bench = Fixture::new();
-    bench.register("10.0.0.1", true);
-    bench.edit("10.0.0.1", patch(Some(2.0), None));
-    let before = bench.entry();
-    bench.state.clear();
+    let mut fixture = Fixture::new();
+    fixture.register("10.0.0.1", true);
+    fixture.edit("10.0.0.1", patch(Some(2.0), None));
+    let before = fixture.entry();
+    fixture.state.clear();
     assert_eq!(
-        bench.state.tables().services().get(&SERVICE.key()),
+        fixture.state.tables().services().get(&SERVICE.key()),
         before,
         "readers keep the old data"
     );
-    for ((table, key), value) in &bench.disk {
+    for ((table, key), value) in &fixture.disk {
         let (table, key, value) = (*table, key.clone(), Some(value.clone()));
-        bench.state.load(Record { table, key, value }).unwrap();
+        fixture.state.load(Record { table, key, value }).unwrap();
     }
-    bench.state.loaded();
-    assert_eq!(bench.entry(), before);
-    assert_eq!(bench.state.service_counts(), (1, 0, 1));
-    let twice = bench.disk.iter().find(|((table, _), _)| *table == Table::Instance).unwrap();
+    fixture.state.loaded();
+    assert_eq!(fixture.entry(), before);
+    assert_eq!(fixture.state.service_counts(), (1, 0, 1));
+    let twice = fixture.disk.iter().find(|((table, _), _)| *table == Table::Instance).unwrap();
     let ((table, key), value) = (twice.0.clone(), Some(twice.1.clone()));
-    assert!(bench.state.load(Record { table, key, value }).is_err());
+    assert!(fixture.state.load(Record { table, key, value }).is_err());
 }
 
 /// One step of a random history.
@@ -291,7 +295,7 @@ enum Step {
     Cluster(u8),
     Edit(u8, EditMode, Option<u8>),
     RemoveOverride(u8, u64),
-    Settle,
+    Publish,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -312,27 +316,29 @@ fn step() -> impl Strategy<Value = Step> {
         (0u8..4, mode, proptest::option::of(0u8..3))
             .prop_map(|(ip, mode, key)| Step::Edit(ip, mode, key)),
         (0u8..4, 0u64..12).prop_map(|(ip, seen)| Step::RemoveOverride(ip, seen)),
-        Just(Step::Settle),
+        Just(Step::Publish),
     ]
 }
 
-fn run_step(bench: &mut Fixture, step: &Step) -> CommandReply {
+fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
     let ip = |number: u8| format!("10.0.0.{number}");
     match *step {
-        Step::Register(number, healthy) => bench.register(&ip(number), healthy),
+        Step::Register(number, healthy) => fixture.register(&ip(number), healthy),
         Step::Deregister(number) => {
             let ip = ip(number);
-            bench.change(NamingChange::Deregister { service: SERVICE, ip: &ip, port: 80 })
+            fixture.change(NamingChange::Deregister { service: SERVICE, ip: &ip, port: 80 })
         }
-        Step::Health(number, healthy, seen) => bench.set_health(&ip(number), healthy, seen),
-        Step::Create(seen, ephemeral) => bench.change(NamingChange::Create {
+        Step::Health(number, healthy, seen) => fixture.set_health(&ip(number), healthy, seen),
+        Step::Create(seen, ephemeral) => fixture.change(NamingChange::Create {
             service: SERVICE,
             seen,
             ephemeral,
             settings: SETTINGS,
         }),
-        Step::Update => bench.change(NamingChange::Update { service: SERVICE, settings: SETTINGS }),
-        Step::Remove(seen) => bench.change(NamingChange::Remove { service: SERVICE, seen }),
+        Step::Update => {
+            fixture.change(NamingChange::Update { service: SERVICE, settings: SETTINGS })
+        }
+        Step::Remove(seen) => fixture.change(NamingChange::Remove { service: SERVICE, seen }),
         Step::Cluster(number) => {
             let name = format!("c{number}");
             let cluster = ClusterDraft {
@@ -342,26 +348,26 @@ fn run_step(bench: &mut Fixture, step: &Step) -> CommandReply {
                 checker: replicated::TCP,
                 metadata: "{}",
             };
-            bench.change(NamingChange::SetCluster { service: SERVICE, cluster })
+            fixture.change(NamingChange::SetCluster { service: SERVICE, cluster })
         }
         Step::Edit(number, mode, key) => {
             let metadata = key.map(|key| format!("{{\"k{key}\":\"{key}\"}}"));
             let enabled = key.map(|key| key == 0);
             let metadata = metadata.as_deref();
-            bench.edit(&ip(number), EditDraft { mode, weight_bits: None, enabled, metadata })
+            fixture.edit(&ip(number), EditDraft { mode, weight_bits: None, enabled, metadata })
         }
         Step::RemoveOverride(number, seen) => {
             let ip = ip(number);
-            let place = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", seen };
-            let places = InstanceRef::list(std::iter::once(place));
-            bench.change(NamingChange::RemoveOverrides {
+            let instance = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", seen };
+            let instances = InstanceRef::list(std::iter::once(instance));
+            fixture.change(NamingChange::RemoveOverrides {
                 service: SERVICE,
-                instances: InstanceRefs::new(&places),
+                instances: InstanceRefs::new(&instances),
             })
         }
-        Step::Settle => {
-            bench.state.publish();
-            CommandReply::Done { revision: bench.state.revision() }
+        Step::Publish => {
+            fixture.state.publish();
+            CommandReply::Done { revision: fixture.state.revision() }
         }
     }
 }
@@ -370,27 +376,27 @@ proptest! {
     /// Invariant: equal commands give equal state, replies and records, regardless of batches and
     /// restarts.
     #[test]
-    fn any_history_is_the_same_after_a_restart(
+    fn state_is_identical_after_restart(
         before in vec(step(), 0..40),
         after in vec(step(), 0..10),
     ) {
-        let mut bench = Fixture::new();
-        before.iter().for_each(|step| _ = run_step(&mut bench, step));
-        bench.state.publish();
-        let mut other = Fixture { state: bench.restarted(), disk: bench.disk.clone() };
-        prop_assert_eq!(Fixture::all(&bench.state), Fixture::all(&other.state));
-        prop_assert_eq!(bench.state.service_counts(), other.state.service_counts());
+        let mut fixture = Fixture::new();
+        before.iter().for_each(|step| _ = run_step(&mut fixture, step));
+        fixture.state.publish();
+        let mut other = Fixture { state: fixture.restarted(), disk: fixture.disk.clone() };
+        prop_assert_eq!(Fixture::all(&fixture.state), Fixture::all(&other.state));
+        prop_assert_eq!(fixture.state.service_counts(), other.state.service_counts());
         for step in &after {
-            prop_assert_eq!(run_step(&mut bench, step), run_step(&mut other, step), "{:?}", step);
+            prop_assert_eq!(run_step(&mut fixture, step), run_step(&mut other, step), "{:?}", step);
         }
-        bench.state.publish();
+        fixture.state.publish();
         other.state.publish();
-        prop_assert_eq!(&bench.disk, &other.disk);
-        prop_assert_eq!(Fixture::all(&bench.state), Fixture::all(&other.state));
-        let entries = Fixture::all(&bench.state);
+        prop_assert_eq!(&fixture.disk, &other.disk);
+        prop_assert_eq!(Fixture::all(&fixture.state), Fixture::all(&other.state));
+        let entries = Fixture::all(&fixture.state);
         let instances: usize = entries.iter().map(|entry| entry.instances.len()).sum();
         let explicit = entries.iter().filter(|entry| entry.explicit.is_some()).count();
         let overrides: usize = entries.iter().map(|entry| entry.overrides.len()).sum();
-        prop_assert_eq!((instances, explicit, overrides), bench.state.service_counts());
+        prop_assert_eq!((instances, explicit, overrides), fixture.state.service_counts());
     }
 }

@@ -4,7 +4,7 @@ use crate::config::details::Details;
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::config::rules::{Limits, Quotas};
-use crate::durable::answer::Refused;
+use crate::durable::answer::CommandRejection;
 use crate::durable::command::*;
 use crate::durable::history::{ContentLocation, Operation};
 use crate::durable::query::HistoryRow;
@@ -39,14 +39,14 @@ impl Fixture {
 
     fn apply_bytes(&mut self, command: &[u8]) -> CommandReply {
         let mut records = Vec::new();
-        let answer = self.state.apply(1, command, &mut records);
+        let reply = self.state.apply(1, command, &mut records);
         for Record { table, key, value } in records {
             match value {
                 Some(value) => _ = self.disk.insert((table, key), value),
                 None => _ = self.disk.remove(&(table, key)),
             }
         }
-        answer
+        reply
     }
 
     fn draft<'a>(&mut self, data_id: &'a str, content: &'a str) -> Publish<'a> {
@@ -112,11 +112,11 @@ impl Fixture {
     }
 
     /// The content of a row, wherever it is stored.
-    fn content_of(&self, past: &HistoryRow) -> String {
-        match past.location {
-            ContentLocation::Inline => past.content.clone().unwrap(),
+    fn content_of(&self, target: &HistoryRow) -> String {
+        match target.location {
+            ContentLocation::Inline => target.content.clone().unwrap(),
             ContentLocation::Separate => {
-                let value = &self.disk[&(Table::HistoryRow, HistoryRow::key(past.number))];
+                let value = &self.disk[&(Table::HistoryRow, HistoryRow::key(target.number))];
                 HistoryRow::read_content(value).unwrap()
             }
             ContentLocation::After => {
@@ -124,19 +124,20 @@ impl Fixture {
                 let rows = all.map(|((_, key), value)| {
                     HistoryRow::read(record::read_history_key(key).unwrap(), value, true).unwrap()
                 });
-                let newer = |row: &HistoryRow| row.number > past.number && row.key == past.key;
-                let next = rows.filter(newer).find(|row| past.is_same_variant(row));
+                let newer = |row: &HistoryRow| row.number > target.number && row.key == target.key;
+                let next = rows.filter(newer).find(|row| target.is_same_variant(row));
                 match next {
                     Some(next) => {
                         assert_eq!(
                             (next.md5, next.location),
-                            (past.md5, ContentLocation::Separate)
+                            (target.md5, ContentLocation::Separate)
                         );
                         self.content_of(&next)
                     }
                     None => {
-                        let entry = self.state.kinds.configs.entries.get(past.key.name()).unwrap();
-                        past.content_in(entry).unwrap()
+                        let entry =
+                            self.state.kinds.configs.entries.get(target.key.name()).unwrap();
+                        target.content_in(entry).unwrap()
                     }
                 }
             }
@@ -164,67 +165,67 @@ fn summary(changes: &[ConfigChange]) -> Vec<(&str, bool, Option<NameChange>)> {
     changes.iter().map(|it| (it.key.name().data_id, change(it).0, change(it).1)).collect()
 }
 
-fn rejected(answer: CommandReply) -> (Code, String) {
-    match answer {
-        CommandReply::Rejected(Refused { code, text }) => (code, text.into_owned()),
+fn rejected(reply: CommandReply) -> (Code, String) {
+    match reply {
+        CommandReply::Rejected(CommandRejection { code, text }) => (code, text.into_owned()),
         done => panic!("{done:?}"),
     }
 }
 
 #[test]
 fn batch_is_published_atomically_with_one_change_per_config() {
-    let mut bench = Fixture::new();
-    assert_eq!(bench.publish("a", "1"), CommandReply::Done { revision: 1 });
-    bench.publish("a", "2");
-    bench.publish("b", "1");
-    bench.publish("c", "1");
-    bench.remove("c", "");
-    assert_eq!(bench.content("a"), None, "readers see nothing before the batch is settled");
-    let changes = bench.state.publish();
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.publish("a", "1"), CommandReply::Done { revision: 1 });
+    fixture.publish("a", "2");
+    fixture.publish("b", "1");
+    fixture.publish("c", "1");
+    fixture.remove("c", "");
+    assert_eq!(fixture.content("a"), None, "readers see nothing before the batch is settled");
+    let changes = fixture.state.publish();
     let added = Some(NameChange::Added);
     assert_eq!(summary(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
-    assert_eq!((bench.content("a").as_deref(), bench.content("c")), (Some("2"), None));
-    bench.remove("a", "");
-    assert_eq!(summary(&bench.state.publish()), [("a", true, Some(NameChange::Deleted))]);
-    assert_eq!(summary(&bench.state.publish()), []);
-    assert_eq!(bench.state.tables().configs(), 1);
+    assert_eq!((fixture.content("a").as_deref(), fixture.content("c")), (Some("2"), None));
+    fixture.remove("a", "");
+    assert_eq!(summary(&fixture.state.publish()), [("a", true, Some(NameChange::Deleted))]);
+    assert_eq!(summary(&fixture.state.publish()), []);
+    assert_eq!(fixture.state.tables().configs(), 1);
 }
 
 /// `config.md` 9: a change of fields other than the content is stored, but listeners are not
 /// notified.
 #[test]
 fn listeners_are_notified_only_of_content_changes() {
-    let mut bench = Fixture::new();
-    bench.publish("a", "1");
-    bench.state.publish();
-    let draft = bench.draft("a", "1");
+    let mut fixture = Fixture::new();
+    fixture.publish("a", "1");
+    fixture.state.publish();
+    let draft = fixture.draft("a", "1");
     let details = Details { config_type: "yaml", ..draft.details };
-    bench.apply(Command::Publish(Publish { details, ..draft }));
-    assert_eq!(summary(&bench.state.publish()), []);
-    let entry = bench.state.tables().get(name("a")).unwrap();
+    fixture.apply(Command::Publish(Publish { details, ..draft }));
+    assert_eq!(summary(&fixture.state.publish()), []);
+    let entry = fixture.state.tables().get(name("a")).unwrap();
     let formal = entry.formal.as_ref().unwrap();
     assert_eq!(formal.details().config_type, "yaml");
     assert_eq!((formal.created_ms, formal.modified_ms), (1_001, 1_002));
-    assert_eq!(bench.rows().len(), 2, "there is a history row anyway");
+    assert_eq!(fixture.rows().len(), 2, "there is a history row anyway");
     // The rule of a gray variant counts as content.
-    bench.publish_tag("a", "t", "x");
-    assert_eq!(summary(&bench.state.publish()), [("a", true, None)]);
-    bench.publish_tag("a", "t", "x");
-    assert_eq!(summary(&bench.state.publish()), []);
-    let draft = bench.draft("a", "x");
+    fixture.publish_tag("a", "t", "x");
+    assert_eq!(summary(&fixture.state.publish()), [("a", true, None)]);
+    fixture.publish_tag("a", "t", "x");
+    assert_eq!(summary(&fixture.state.publish()), []);
+    let draft = fixture.draft("a", "x");
     let rule = Rule { kind: RuleKind::Tag, expression: "other", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
-    bench.apply(Command::Publish(Publish { gray, ..draft }));
-    assert_eq!(summary(&bench.state.publish()), [("a", true, None)]);
+    fixture.apply(Command::Publish(Publish { gray, ..draft }));
+    assert_eq!(summary(&fixture.state.publish()), [("a", true, None)]);
 }
 
 #[test]
 fn cas_publish_with_stale_md5_is_rejected() {
-    let mut bench = Fixture::new();
+    let mut fixture = Fixture::new();
     let hex = |content: &str| String::from_utf8(Md5::digest(content).hex().to_vec()).unwrap();
     let mut cas = |data_id: &str, md5: &str, content: &str| {
-        let draft = bench.draft(data_id, content);
-        bench.apply(Command::Publish(Publish { cas_md5: md5, ..draft }))
+        let draft = fixture.draft(data_id, content);
+        fixture.apply(Command::Publish(Publish { cas_md5: md5, ..draft }))
     };
     assert!(
         matches!(cas("a", &hex("never"), "1"), CommandReply::Done { .. }),
@@ -235,72 +236,72 @@ fn cas_publish_with_stale_md5_is_rejected() {
     assert_eq!(text, "Cas publish fail, server md5 may have changed.");
     assert_eq!(code, Code::ResourceConflict);
     assert!(matches!(cas("a", " ", "4"), CommandReply::Done { .. }), "a blank md5 is no condition");
-    bench.state.publish();
-    assert_eq!(bench.content("a").as_deref(), Some("4"));
-    bench.publish_tag("a", "t", "g1");
+    fixture.state.publish();
+    assert_eq!(fixture.content("a").as_deref(), Some("4"));
+    fixture.publish_tag("a", "t", "g1");
     let rule = Rule { kind: RuleKind::Tag, expression: "t", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
-    let draft = bench.draft("a", "g2");
+    let draft = fixture.draft("a", "g2");
     let stale = hex("4");
     let (_, text) =
-        rejected(bench.apply(Command::Publish(Publish { gray, cas_md5: &stale, ..draft })));
+        rejected(fixture.apply(Command::Publish(Publish { gray, cas_md5: &stale, ..draft })));
     assert_eq!(text, "Cas publish gray config fail, server md5 may have changed.");
     let good = hex("g1");
-    let done = bench.apply(Command::Publish(Publish { gray, cas_md5: &good, ..draft }));
+    let done = fixture.apply(Command::Publish(Publish { gray, cas_md5: &good, ..draft }));
     assert!(matches!(done, CommandReply::Done { .. }));
 }
 
 #[test]
 fn gray_variants_are_counted_and_outlive_the_formal_config() {
-    let mut bench = Fixture::new();
-    bench.publish("a", "formal");
-    bench.publish_tag("a", "x", "gx");
-    bench.publish_tag("a", "y", "gy");
-    let (code, text) = rejected(bench.publish_tag("a", "z", "gz"));
+    let mut fixture = Fixture::new();
+    fixture.publish("a", "formal");
+    fixture.publish_tag("a", "x", "gx");
+    fixture.publish_tag("a", "y", "gy");
+    let (code, text) = rejected(fixture.publish_tag("a", "z", "gz"));
     assert_eq!(text, "gray config version is over max count :2");
     assert_eq!(code, Code::GrayOverMaxVersion);
     assert!(
-        matches!(bench.publish_tag("a", "y", "gy2"), CommandReply::Done { .. }),
+        matches!(fixture.publish_tag("a", "y", "gy2"), CommandReply::Done { .. }),
         "existing variants can be changed"
     );
-    bench.remove("a", "");
+    fixture.remove("a", "");
     assert_eq!(
-        summary(&bench.state.publish()),
+        summary(&fixture.state.publish()),
         [("a", true, None)],
         "created and removed in one batch"
     );
-    assert_eq!(bench.content("a"), None);
-    assert_eq!(bench.tagged("a", "y").as_deref(), Some("gy2"));
+    assert_eq!(fixture.content("a"), None);
+    assert_eq!(fixture.tagged("a", "y").as_deref(), Some("gy2"));
     // By the tag, by the variant's name, and once more. Each succeeds.
     for gray in ["y", "tag_x", "x"] {
-        assert!(matches!(bench.remove("a", gray), CommandReply::Done { .. }));
+        assert!(matches!(fixture.remove("a", gray), CommandReply::Done { .. }));
     }
-    bench.state.publish();
-    assert_eq!(bench.state.tables().get(name("a")), None);
-    assert!(!bench.disk.keys().any(|(table, _)| matches!(table, Table::Gray | Table::Config)));
+    fixture.state.publish();
+    assert_eq!(fixture.state.tables().get(name("a")), None);
+    assert!(!fixture.disk.keys().any(|(table, _)| matches!(table, Table::Gray | Table::Config)));
 }
 
 #[test]
 fn removing_absent_config_changes_nothing() {
-    let mut bench = Fixture::new();
-    assert_eq!(bench.remove("a", ""), CommandReply::Done { revision: 0 });
-    assert_eq!(bench.remove("a", "beta"), CommandReply::Done { revision: 0 });
-    assert_eq!((summary(&bench.state.publish()), bench.disk.len()), (vec![], 0));
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.remove("a", ""), CommandReply::Done { revision: 0 });
+    assert_eq!(fixture.remove("a", "beta"), CommandReply::Done { revision: 0 });
+    assert_eq!((summary(&fixture.state.publish()), fixture.disk.len()), (vec![], 0));
 }
 
 /// `config.md` 11: the row of an insert has the new content, the others the old one.
 #[test]
 fn history_rows_record_inserted_or_replaced_content() {
-    let mut bench = Fixture::new();
-    bench.publish("a", "one\n");
-    bench.publish("a", "two");
-    bench.remove("a", "");
-    bench.publish("a", "three");
-    bench.publish_tag("a", "t", "gray");
+    let mut fixture = Fixture::new();
+    fixture.publish("a", "one\n");
+    fixture.publish("a", "two");
+    fixture.remove("a", "");
+    fixture.publish("a", "three");
+    fixture.publish_tag("a", "t", "gray");
     use Operation::{Delete, Insert, Update};
     let row = |operation, content: &str, id| (operation, content.to_owned(), id);
     assert_eq!(
-        bench.rows(),
+        fixture.rows(),
         [
             row(Insert, "one\n", 0),
             row(Update, "one\n", 1),
@@ -309,53 +310,53 @@ fn history_rows_record_inserted_or_replaced_content() {
             row(Insert, "gray", 0),
         ]
     );
-    let of_delete = bench.disk.iter().filter(|((table, _), _)| *table == Table::History).nth(2);
-    let (row, ..) = record::read_history(of_delete.unwrap().1).unwrap();
+    let delete_row = fixture.disk.iter().filter(|((table, _), _)| *table == Table::History).nth(2);
+    let (row, ..) = record::read_history(delete_row.unwrap().1).unwrap();
     assert_eq!((row.source_user, row.source_ip, row.gray), ("u", "i", None));
 }
 
 #[test]
 fn history_is_bounded_by_number_bytes_and_age() {
-    let mut bench = Fixture::new();
-    let write = |bench: &mut Fixture, entries_max, bytes_max| {
-        let content = format!("{}", bench.now_ms);
-        let draft = bench.draft("a", &content);
+    let mut fixture = Fixture::new();
+    let write = |fixture: &mut Fixture, entries_max, bytes_max| {
+        let content = format!("{}", fixture.now_ms);
+        let draft = fixture.draft("a", &content);
         let limits =
             Limits { history_entries_max: entries_max, history_bytes_max: bytes_max, ..LIMITS };
-        bench.apply(Command::Publish(Publish { limits, ..draft }));
+        fixture.apply(Command::Publish(Publish { limits, ..draft }));
     };
-    (0..9).for_each(|_| write(&mut bench, 5, u64::MAX));
-    assert_eq!(bench.rows().len(), 5);
-    write(&mut bench, 5, 1);
-    assert_eq!(bench.rows().len(), 1);
-    (0..4).for_each(|_| write(&mut bench, 5, u64::MAX));
-    let before_ms = bench.now_ms - 1;
-    bench.apply(Command::SweepHistory { before_ms });
-    assert_eq!(bench.rows().len(), 2);
-    assert_eq!(bench.state.history().len(), 2);
+    (0..9).for_each(|_| write(&mut fixture, 5, u64::MAX));
+    assert_eq!(fixture.rows().len(), 5);
+    write(&mut fixture, 5, 1);
+    assert_eq!(fixture.rows().len(), 1);
+    (0..4).for_each(|_| write(&mut fixture, 5, u64::MAX));
+    let before_ms = fixture.now_ms - 1;
+    fixture.apply(Command::SweepHistory { before_ms });
+    assert_eq!(fixture.rows().len(), 2);
+    assert_eq!(fixture.state.history().len(), 2);
 }
 
 /// `config.md` 12, with the order of its checks.
 #[test]
 fn capacity_is_enforced_when_quotas_are_set() {
-    let mut bench = Fixture::new();
+    let mut fixture = Fixture::new();
     let quotas = Quotas { cluster: 4, namespace: 2, content_bytes: 10 };
     let mut publish = |namespace, data_id, content| {
-        let draft = bench.draft(data_id, content);
+        let draft = fixture.draft(data_id, content);
         let name = ConfigName { data_id, group: "g", namespace };
         let limits = Limits { quotas: Some(quotas), ..LIMITS };
-        bench.apply(Command::Publish(Publish { name, limits, ..draft }))
+        fixture.apply(Command::Publish(Publish { name, limits, ..draft }))
     };
     assert!(matches!(publish("public", "a", "1234567890"), CommandReply::Done { .. }));
     let (code, text) = rejected(publish("public", "b", "12345678901"));
     assert_eq!(code, Code::ContentTooLarge);
-    let place = "[group=g, namespaceId=public].";
-    assert_eq!(text, format!("Configuration content size limit exceeded {place}"));
+    let location = "[group=g, namespaceId=public].";
+    assert_eq!(text, format!("Configuration content size limit exceeded {location}"));
     assert_eq!(rejected(publish("public", "a", "12345678901")).0, Code::ContentTooLarge);
     publish("public", "b", "1");
     let (code, text) = rejected(publish("public", "c", "1"));
     assert_eq!(code, Code::TenantQuotaReached);
-    assert_eq!(text, format!("Configuration limit exceeded {place}"));
+    assert_eq!(text, format!("Configuration limit exceeded {location}"));
     assert!(
         matches!(publish("public", "b", "2"), CommandReply::Done { .. }),
         "an update adds no config"
@@ -364,45 +365,46 @@ fn capacity_is_enforced_when_quotas_are_set() {
     publish("dev", "b", "1");
     assert_eq!(rejected(publish("new", "a", "12345678901")).0, Code::ClusterQuotaReached);
     // A quota of the namespace takes precedence over the settings.
-    let sizes = Sizes { quota: 3, content_bytes: 20, ..Sizes::default() };
+    let sizes = CapacityLimits { quota: 3, content_bytes: 20, ..CapacityLimits::default() };
     let draft = CapacityDraft { at_ms: 9, scope: Scope::Namespace, id: "public", sizes };
-    bench.apply(Command::SetCapacity(draft));
-    bench.remove("a", "");
-    let draft = bench.draft("c", "12345678901");
+    fixture.apply(Command::SetCapacity(draft));
+    fixture.remove("a", "");
+    let draft = fixture.draft("c", "12345678901");
     let limits = Limits { quotas: Some(quotas), ..LIMITS };
-    let done = bench.apply(Command::Publish(Publish { limits, ..draft }));
+    let done = fixture.apply(Command::Publish(Publish { limits, ..draft }));
     assert!(matches!(done, CommandReply::Done { .. }), "{done:?}");
 }
 
 #[test]
 fn namespaces_are_created_updated_and_deleted() {
-    let mut bench = Fixture::new();
+    let mut fixture = Fixture::new();
     let draft = |id, name| NamespaceDraft { at_ms: 5, id, name, description: "d" };
-    let create = |bench: &mut Fixture, id| bench.apply(Command::CreateNamespace(draft(id, "n")));
-    assert!(matches!(create(&mut bench, "dev"), CommandReply::Done { .. }));
-    assert_eq!(rejected(create(&mut bench, "dev")).0, Code::NamespaceAlreadyExist);
-    assert_eq!(rejected(create(&mut bench, "public")).0, Code::NamespaceAlreadyExist);
-    let unknown = bench.apply(Command::UpdateNamespace(draft("test", "n")));
+    let create =
+        |fixture: &mut Fixture, id| fixture.apply(Command::CreateNamespace(draft(id, "n")));
+    assert!(matches!(create(&mut fixture, "dev"), CommandReply::Done { .. }));
+    assert_eq!(rejected(create(&mut fixture, "dev")).0, Code::NamespaceAlreadyExist);
+    assert_eq!(rejected(create(&mut fixture, "public")).0, Code::NamespaceAlreadyExist);
+    let unknown = fixture.apply(Command::UpdateNamespace(draft("test", "n")));
     assert_eq!(rejected(unknown).0, Code::NamespaceNotExist);
-    bench.apply(Command::UpdateNamespace(draft("dev", "Dev")));
-    assert_eq!(&*bench.state.namespaces().get("dev").unwrap().name, "Dev");
-    assert_eq!(bench.restarted().namespaces(), bench.state.namespaces());
+    fixture.apply(Command::UpdateNamespace(draft("dev", "Dev")));
+    assert_eq!(&*fixture.state.namespaces().get("dev").unwrap().name, "Dev");
+    assert_eq!(fixture.restarted().namespaces(), fixture.state.namespaces());
     for _ in 0..2 {
-        let done = bench.apply(Command::DeleteNamespace { id: "dev" });
+        let done = fixture.apply(Command::DeleteNamespace { id: "dev" });
         assert!(matches!(done, CommandReply::Done { .. }));
     }
-    assert!(bench.state.namespaces().is_empty());
+    assert!(fixture.state.namespaces().is_empty());
 }
 
 #[test]
 fn malformed_command_is_rejected_and_changes_nothing() {
-    let mut bench = Fixture::new();
-    bench.publish("a", "1");
-    let disk = bench.disk.clone();
+    let mut fixture = Fixture::new();
+    fixture.publish("a", "1");
+    let disk = fixture.disk.clone();
     for bytes in [&b""[..], b"\x01", b"\x02\x01", b"\x01\xff", b"\x01\x01garbage"] {
-        assert_eq!(rejected(bench.apply_bytes(bytes)).0, Code::ServerError);
+        assert_eq!(rejected(fixture.apply_bytes(bytes)).0, Code::ServerError);
     }
-    assert_eq!((bench.disk, bench.state.revision()), (disk, 1));
+    assert_eq!((fixture.disk, fixture.state.revision()), (disk, 1));
 }
 
 #[test]
@@ -433,21 +435,21 @@ fn invalid_record_errors_name_table_and_reason() {
 /// one.
 #[test]
 fn reload_is_atomic_for_readers() {
-    let mut bench = Fixture::new();
-    bench.publish("a", "1");
-    bench.publish("b", "1");
-    bench.state.publish();
-    let old = std::mem::take(&mut bench.disk);
+    let mut fixture = Fixture::new();
+    fixture.publish("a", "1");
+    fixture.publish("b", "1");
+    fixture.state.publish();
+    let old = std::mem::take(&mut fixture.disk);
     let mut other = Fixture::new();
     other.publish("b", "2");
     other.publish("c", "1");
-    bench.state.clear();
-    assert_eq!(bench.content("a").as_deref(), Some("1"));
+    fixture.state.clear();
+    assert_eq!(fixture.content("a").as_deref(), Some("1"));
     for ((table, key), value) in other.disk {
-        bench.state.load(Record { table, key, value: Some(value) }).unwrap();
+        fixture.state.load(Record { table, key, value: Some(value) }).unwrap();
     }
-    assert_eq!(bench.content("a").as_deref(), Some("1"));
-    let changes = bench.state.loaded();
+    assert_eq!(fixture.content("a").as_deref(), Some("1"));
+    let changes = fixture.state.loaded();
     assert_eq!(
         summary(&changes),
         [
@@ -456,48 +458,49 @@ fn reload_is_atomic_for_readers() {
             ("c", true, Some(NameChange::Added)),
         ]
     );
-    assert_eq!((bench.content("a"), bench.content("b").as_deref()), (None, Some("2")));
+    assert_eq!((fixture.content("a"), fixture.content("b").as_deref()), (None, Some("2")));
     assert!(!old.is_empty());
 }
 
 #[test]
-fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
+fn low_memory_preload_frees_before_allocating() {
     let budget = Budget::new(1_000, || 0, Default::default());
-    let mut bench = Fixture::new();
-    assert!(!bench.state.next_preload_pass(), "an unlimited node loads in one step");
-    bench.state = ReplicatedState::new(Arc::new(Tables::new(Arc::new(budget))));
-    bench.state.tables().set_ready();
+    let mut fixture = Fixture::new();
+    assert!(!fixture.state.next_preload_pass(), "an unlimited node loads in one step");
+    fixture.state = ReplicatedState::new(Arc::new(Tables::new(Arc::new(budget))));
+    fixture.state.tables().set_ready();
     let mut other = Fixture::new();
     for (data_id, old, new) in [("deleted", "1", ""), ("grows", "1", "22"), ("shrinks", "11", "2")]
     {
-        bench.publish(data_id, old);
+        fixture.publish(data_id, old);
         if !new.is_empty() {
             other.publish(data_id, new);
         }
     }
-    bench.publish_tag("grows", "promoted", "22");
+    fixture.publish_tag("grows", "promoted", "22");
     other.publish("new", "2");
-    bench.state.publish();
+    fixture.state.publish();
     let records = || {
         let disk = other.disk.clone().into_iter();
         disk.map(|((table, key), value)| Record { table, key, value: Some(value) })
     };
-    let visible = |bench: &Fixture| {
-        let contents = ["deleted", "grows", "shrinks", "new"].map(|data_id| bench.content(data_id));
-        let has_gray = !bench.state.tables().get(name("grows")).unwrap().grays.is_empty();
+    let visible = |fixture: &Fixture| {
+        let contents =
+            ["deleted", "grows", "shrinks", "new"].map(|data_id| fixture.content(data_id));
+        let has_gray = !fixture.state.tables().get(name("grows")).unwrap().grays.is_empty();
         (contents.map(Option::unwrap_or_default).join("|"), has_gray)
     };
-    assert!(bench.state.next_preload_pass());
-    records().for_each(|record| bench.state.preload(&record).unwrap());
-    assert!(bench.state.next_preload_pass());
-    assert_eq!(visible(&bench), ("|1|2|".into(), true));
-    records().for_each(|record| bench.state.preload(&record).unwrap());
-    assert!(!bench.state.next_preload_pass());
-    assert_eq!(visible(&bench), ("|22|2|".into(), false));
-    bench.state.clear();
-    records().for_each(|record| bench.state.load(record).unwrap());
+    assert!(fixture.state.next_preload_pass());
+    records().for_each(|record| fixture.state.preload(&record).unwrap());
+    assert!(fixture.state.next_preload_pass());
+    assert_eq!(visible(&fixture), ("|1|2|".into(), true));
+    records().for_each(|record| fixture.state.preload(&record).unwrap());
+    assert!(!fixture.state.next_preload_pass());
+    assert_eq!(visible(&fixture), ("|22|2|".into(), false));
+    fixture.state.clear();
+    records().for_each(|record| fixture.state.load(record).unwrap());
     assert_eq!(
-        summary(&bench.state.loaded()),
+        summary(&fixture.state.loaded()),
         [
             ("deleted", true, Some(NameChange::Deleted)),
             ("grows", true, None),
@@ -505,7 +508,7 @@ fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
             ("shrinks", true, None),
         ]
     );
-    assert_eq!(visible(&bench), ("|22|2|2".into(), false));
+    assert_eq!(visible(&fixture), ("|22|2|2".into(), false));
 }
 
 #[derive(Debug, Clone)]
@@ -516,7 +519,7 @@ enum Action {
     RemoveTag(u8, u8),
     Namespace(u8, bool),
     Sweep(u64),
-    Settle,
+    PublishState,
     Garbage(Vec<u8>),
 }
 
@@ -528,45 +531,45 @@ fn action() -> impl Strategy<Value = Action> {
         3 => (0u8..5, 0u8..4, content()).prop_map(|(at, tag, text)| Action::Tag(at, tag, text)),
         2 => (0u8..5).prop_map(Action::Remove),
         1 => (0u8..5, 0u8..4).prop_map(|(at, tag)| Action::RemoveTag(at, tag)),
-        1 => (0u8..3, any::<bool>()).prop_map(|(at, there)| Action::Namespace(at, there)),
+        1 => (0u8..3, any::<bool>()).prop_map(|(at, exists)| Action::Namespace(at, exists)),
         1 => (0u64..50).prop_map(Action::Sweep),
-        2 => Just(Action::Settle),
+        2 => Just(Action::PublishState),
         1 => vec(any::<u8>(), 0..40).prop_map(Action::Garbage),
     ]
 }
 
-fn run(bench: &mut Fixture, act: &Action) -> Option<CommandReply> {
+fn run(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
     let data_id = |at: &u8| format!("c{at}");
-    Some(match act {
+    Some(match action {
         Action::Publish(at, content, cas) => {
             let data_id = data_id(at);
-            let draft = bench.draft(&data_id, content);
+            let draft = fixture.draft(&data_id, content);
             let cas_md5 = if *cas { "00000000000000000000000000000000" } else { "" };
             let limits = Limits { history_entries_max: 3, history_bytes_max: 900, ..LIMITS };
-            bench.apply(Command::Publish(Publish { cas_md5, limits, ..draft }))
+            fixture.apply(Command::Publish(Publish { cas_md5, limits, ..draft }))
         }
         Action::Tag(at, tag, content) => {
-            bench.publish_tag(&data_id(at), &format!("t{tag}"), content)
+            fixture.publish_tag(&data_id(at), &format!("t{tag}"), content)
         }
-        Action::Remove(at) => bench.remove(&data_id(at), ""),
-        Action::RemoveTag(at, tag) => bench.remove(&data_id(at), &format!("t{tag}")),
+        Action::Remove(at) => fixture.remove(&data_id(at), ""),
+        Action::RemoveTag(at, tag) => fixture.remove(&data_id(at), &format!("t{tag}")),
         Action::Namespace(at, true) => {
-            let (at_ms, id) = (bench.now_ms, format!("n{at}"));
+            let (at_ms, id) = (fixture.now_ms, format!("n{at}"));
             let draft = NamespaceDraft { at_ms, id: &id, name: "n", description: "" };
-            bench.apply(Command::CreateNamespace(draft))
+            fixture.apply(Command::CreateNamespace(draft))
         }
         Action::Namespace(at, false) => {
-            bench.apply(Command::DeleteNamespace { id: &format!("n{at}") })
+            fixture.apply(Command::DeleteNamespace { id: &format!("n{at}") })
         }
         Action::Sweep(back) => {
-            let before_ms = bench.now_ms.saturating_sub(*back);
-            bench.apply(Command::SweepHistory { before_ms })
+            let before_ms = fixture.now_ms.saturating_sub(*back);
+            fixture.apply(Command::SweepHistory { before_ms })
         }
-        Action::Settle => {
-            bench.state.publish();
+        Action::PublishState => {
+            fixture.state.publish();
             return None;
         }
-        Action::Garbage(bytes) => bench.apply_bytes(bytes),
+        Action::Garbage(bytes) => fixture.apply_bytes(bytes),
     })
 }
 
@@ -587,9 +590,9 @@ proptest! {
     /// Invariant: the same commands give the same state, replies and records, and the records give
     /// the same state again.
     #[test]
-    fn applying_commands_is_deterministic(acts in vec(action(), 0..60)) {
+    fn applying_commands_is_deterministic(actions in vec(action(), 0..60)) {
         let (mut one, mut other) = (Fixture::new(), Fixture::new());
-        for act in &acts {
+        for act in &actions {
             prop_assert_eq!(run(&mut one, act), run(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }
@@ -600,7 +603,7 @@ proptest! {
         assert_same(&one.state, &restarted);
         // The restarted state must behave the same from here on.
         std::mem::swap(&mut other.state, &mut restarted);
-        for act in &acts {
+        for act in &actions {
             prop_assert_eq!(run(&mut one, act), run(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }

@@ -50,9 +50,8 @@ fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> Evaluation {
 
 #[test]
 fn a_first_publish_adds_a_config_and_its_row_of_history() {
-    let Evaluation { reply: answer, rows, history } =
-        evaluate(&Command::Publish(publish("one")), vec![]);
-    assert!(matches!(answer, CommandReply::Done { .. }));
+    let Evaluation { reply, rows, history } = evaluate(&Command::Publish(publish("one")), vec![]);
+    assert!(matches!(reply, CommandReply::Done { .. }));
     let [StoredRow::Config { key, formal: Some(formal), .. }] = &rows[..] else {
         panic!("{rows:?}")
     };
@@ -66,10 +65,10 @@ fn a_first_publish_adds_a_config_and_its_row_of_history() {
 
 #[test]
 fn update_records_replaced_content_in_history() {
-    let verdict = evaluate(&Command::Publish(publish("two")), vec![existing("one")]);
-    let [StoredRow::Config { formal: Some(formal), .. }] = &verdict.rows[..] else { panic!() };
+    let evaluation = evaluate(&Command::Publish(publish("two")), vec![existing("one")]);
+    let [StoredRow::Config { formal: Some(formal), .. }] = &evaluation.rows[..] else { panic!() };
     assert_eq!((&*formal.content(), formal.id), ("two", 5));
-    let [row] = &verdict.history[..] else { panic!("{:?}", verdict.history) };
+    let [row] = &evaluation.history[..] else { panic!("{:?}", evaluation.history) };
     assert_eq!(
         (row.operation, row.id, row.content.as_deref()),
         (Operation::Update, 5, Some("one"))
@@ -82,25 +81,26 @@ fn rejections_match_the_log_and_leave_no_state() {
     let old = Md5::digest("zero").hex();
     let cas = std::str::from_utf8(&old).unwrap();
     let command = Command::Publish(Publish { cas_md5: cas, ..publish("two") });
-    let verdict = scratch.evaluate(&command, vec![existing("one")], QuotaUsage::default()).unwrap();
-    let CommandReply::Rejected(refused) = &verdict.reply else { panic!("{verdict:?}") };
-    assert_eq!((refused.code, verdict.rows.len()), (Code::ResourceConflict, 0));
+    let evaluation =
+        scratch.evaluate(&command, vec![existing("one")], QuotaUsage::default()).unwrap();
+    let CommandReply::Rejected(rejection) = &evaluation.reply else { panic!("{evaluation:?}") };
+    assert_eq!((rejection.code, evaluation.rows.len()), (Code::ResourceConflict, 0));
     // Without the row, any md5 is accepted: the rejected command has left no state.
-    let verdict = scratch.evaluate(&command, vec![], QuotaUsage::default()).unwrap();
-    assert!(matches!(verdict.reply, CommandReply::Done { .. }));
+    let evaluation = scratch.evaluate(&command, vec![], QuotaUsage::default()).unwrap();
+    assert!(matches!(evaluation.reply, CommandReply::Done { .. }));
     let quotas = Some(Quotas { cluster: 3, namespace: 2, content_bytes: 9 });
     let limits = Limits { quotas, ..limits() };
     let command = Command::Publish(Publish { limits, ..publish("two") });
-    for (counted, code) in [
+    for (usage, code) in [
         (QuotaUsage { total: 3, in_namespace: 0 }, Some(Code::ClusterQuotaReached)),
         (QuotaUsage { total: 2, in_namespace: 2 }, Some(Code::TenantQuotaReached)),
         (QuotaUsage { total: 2, in_namespace: 1 }, None),
     ] {
-        let refused = match scratch.evaluate(&command, vec![], counted).unwrap().reply {
-            CommandReply::Rejected(refused) => Some(refused.code),
+        let rejection = match scratch.evaluate(&command, vec![], usage).unwrap().reply {
+            CommandReply::Rejected(rejection) => Some(rejection.code),
             CommandReply::Done { .. } | CommandReply::Lock(_) => None,
         };
-        assert_eq!(refused, code, "{counted:?}");
+        assert_eq!(rejection, code, "{usage:?}");
     }
 }
 
@@ -109,13 +109,13 @@ fn gray_variant_is_added_and_removed_without_changing_formal_config() {
     let rule = Rule { kind: RuleKind::Beta, expression: "10.0.0.1", priority: 9 };
     let gray = Some(GrayDraft { name: "beta", rule });
     let command = Command::Publish(Publish { gray, ..publish("new") });
-    let verdict = evaluate(&command, vec![existing("one")]);
-    let [StoredRow::Config { grays, formal: Some(_), .. }] = &verdict.rows[..] else {
-        panic!("{verdict:?}")
+    let evaluation = evaluate(&command, vec![existing("one")]);
+    let [StoredRow::Config { grays, formal: Some(_), .. }] = &evaluation.rows[..] else {
+        panic!("{evaluation:?}")
     };
     let gray = &grays[0];
     assert_eq!((&*gray.variant.content(), gray.rule()), ("new", rule));
-    assert_eq!(verdict.history[0].gray.as_ref().map(|gray| &*gray.name), Some("beta"));
+    assert_eq!(evaluation.history[0].gray.as_ref().map(|gray| &*gray.name), Some("beta"));
     let remove = Remove {
         at_ms: 8,
         limits: limits(),
@@ -124,9 +124,9 @@ fn gray_variant_is_added_and_removed_without_changing_formal_config() {
         source_user: "",
         source_ip: "",
     };
-    let gone = evaluate(&Command::Remove(remove), verdict.rows);
-    assert_eq!(gone.rows, [existing("one")]);
-    assert_eq!(gone.history[0].content.as_deref(), Some("new"));
+    let removed = evaluate(&Command::Remove(remove), evaluation.rows);
+    assert_eq!(removed.rows, [existing("one")]);
+    assert_eq!(removed.history[0].content.as_deref(), Some("new"));
 }
 
 #[test]
@@ -151,8 +151,8 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
     stored.load_row(existing("one"));
-    let told = stored.publish();
-    assert!(told[0].notifies && told[0].presence == Some(NameChange::Added), "{told:?}");
+    let changes = stored.publish();
+    assert!(changes[0].notifies && changes[0].presence == Some(NameChange::Added), "{changes:?}");
     assert_eq!((tables.configs(), tables.names().len()), (1, 1));
     stored.load_row(existing("one"));
     assert!(stored.publish().is_empty());

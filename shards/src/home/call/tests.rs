@@ -42,8 +42,8 @@ fn pipeline_checks_run_in_order() {
     let (kind, text, delay) = reply(&bench.call(conn, 3, Request::HealthCheck));
     assert_eq!((kind, delay), ("HealthCheckResponse", 0));
     assert!(text.contains("\"resultCode\":200"));
-    let refusals = bench.home.cx.env.counters.rejections;
-    assert_eq!((refusals.starting, refusals.unregistered, refusals.malformed), (2, 1, 2));
+    let rejections = bench.home.cx.env.counters.rejections;
+    assert_eq!((rejections.starting, rejections.unregistered, rejections.malformed), (2, 1, 2));
 }
 
 #[test]
@@ -83,17 +83,20 @@ fn requests_are_routed_to_owner_and_responses_return() {
     let conn = bench.client(1);
     let waiter = Waiter { conn, stream: 7 };
     let effects = bench.register(conn, &service(0), "registerInstance");
-    let [CoreRequest::Publish { waiter: asked, service: key, .. }] = requests(&effects)[..] else {
+    let [CoreRequest::Publish { waiter: sent_waiter, service: key, .. }] = requests(&effects)[..]
+    else {
         panic!()
     };
-    assert_eq!((asked, key), (&waiter, &service(0)));
+    assert_eq!((sent_waiter, key), (&waiter, &service(0)));
     let effects =
         bench.owner_reply(CoreReply::Response { waiter, body: response::naming::registered() });
     assert_eq!(reply(&effects).0, "InstanceResponse");
 
     let effects = bench.register(conn, &service(0), "deregisterInstance");
-    let [CoreRequest::Withdraw { waiter: asked, .. }] = requests(&effects)[..] else { panic!() };
-    assert_eq!(asked, &waiter);
+    let [CoreRequest::Withdraw { waiter: sent_waiter, .. }] = requests(&effects)[..] else {
+        panic!()
+    };
+    assert_eq!(sent_waiter, &waiter);
 
     let query = ServiceQueryRequest {
         service_name: Some(service(0).service().to_owned().into()),

@@ -32,37 +32,47 @@ impl HomeState {
     ) -> Result<(), CallError> {
         let env = &mut self.cx.env;
         match call {
-            Call::Publish { request, by } => self.publish_for(ticket, &request, None, &by, turn),
-            Call::Batch { batch, by } => self.batch_for(ticket, &batch, &by, turn),
-            Call::PublishGray { request, gray, by } => {
-                self.publish_for(ticket, &request, Some(validate::gray::draft(&gray)?), &by, turn)
+            Call::Publish { request, source } => {
+                self.publish_for(ticket, &request, None, &source, turn)
             }
-            Call::RemoveGray { request, by } => {
-                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+            Call::Batch { batch, source } => self.batch_for(ticket, &batch, &source, turn),
+            Call::PublishGray { request, gray, source } => self.publish_for(
+                ticket,
+                &request,
+                Some(validate::gray::draft(&gray)?),
+                &source,
+                turn,
+            ),
+            Call::RemoveGray { request, source } => {
+                let caller =
+                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
                 let command =
                     validate::config::remove_gray(&request, &env.settings.config, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_for(by.purpose, ticket, command, turn)
+                self.propose_for(source.purpose, ticket, command, turn)
             }
-            Call::Remove { request, by } => {
-                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+            Call::Remove { request, source } => {
+                let caller =
+                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
                 let command = validate::config::remove(&request, &env.settings.config, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_for(by.purpose, ticket, command, turn)
+                self.propose_for(source.purpose, ticket, command, turn)
             }
-            Call::RegistryPublish { request, by } => {
-                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+            Call::RegistryPublish { request, source } => {
+                let caller =
+                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
                 let (tables, rules) = (&env.config_tables, &env.settings.config);
                 let command = validate::config::registry_publish(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
-                self.propose_for(by.purpose, ticket, command, turn)
+                self.propose_for(source.purpose, ticket, command, turn)
             }
-            Call::RegistryRemove { request, by } => {
-                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+            Call::RegistryRemove { request, source } => {
+                let caller =
+                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
                 let command =
                     validate::config::registry_remove(&request, &env.settings.config, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_for(by.purpose, ticket, command, turn)
+                self.propose_for(source.purpose, ticket, command, turn)
             }
             Call::Namespace { id, name, description, exists } => {
                 let (id, name, description) = (&*id, &*name, &*description);
@@ -79,7 +89,7 @@ impl HomeState {
             }
             Call::Poll(poll) => self.listeners.poll(&mut self.cx, ticket, *poll, turn),
             Call::CancelPoll => {
-                self.listeners.leave_poll(&mut self.cx, ticket);
+                self.listeners.cancel_poll(&mut self.cx, ticket);
                 Ok(())
             }
             Call::Listeners { core, filter, from } => {
@@ -103,26 +113,26 @@ impl HomeState {
         ticket: u32,
         request: &ConfigPublishRequest<'_>,
         gray: Option<GrayDraft<'_>>,
-        by: &WriteSource,
+        source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+        let caller = Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
-        self.propose_for(by.purpose, ticket, command, turn)
+        self.propose_for(source.purpose, ticket, command, turn)
     }
 
     fn batch_for(
         &mut self,
         ticket: u32,
         batch: &BatchRequest,
-        by: &WriteSource,
+        source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+        let caller = Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
-        validate::read::serving(tables)?;
+        validate::read::check_ready(tables)?;
         let command = validate::batch::command(batch, tables, rules, caller)?;
         if batch.dry_run {
             let outcome = admission::dry_run(tables, &command);
@@ -136,7 +146,7 @@ impl HomeState {
                 BatchAction::Keep | BatchAction::Claim => {}
             }
         }
-        self.propose_for(by.purpose, ticket, command, turn)
+        self.propose_for(source.purpose, ticket, command, turn)
     }
 
     fn request_core(
@@ -176,19 +186,19 @@ impl HomeState {
         if purpose == Purpose::HttpBulk {
             validate::config::bulk(&command, &self.cx.env.config_tables)?;
         }
-        let durable = self.cx.env.map.raft_core();
-        if !self.cx.env.queues.has_capacity(durable, turn) {
+        let raft_core = self.cx.env.map.raft_core();
+        if !self.cx.env.queues.has_capacity(raft_core, turn) {
             return Err(CallError::busy("Server is busy, please try again later."));
         }
         let waiter = Waiter::for_ticket(self.cx.conns.table().home(), ticket);
-        self.cx.env.queues.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        self.cx.env.queues.send(raft_core, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(())
     }
 }
 
 impl ConfigListeners {
-    /// The listeners on this core from a position on: connections, and at the end held polls. An
-    /// address with several listeners is contained several times.
+    /// Lists this core's listeners, starting at position `from`: connections first, then held
+    /// polls. An address appears once per listener.
     pub(crate) fn list_listeners(
         &self,
         cx: &Context,

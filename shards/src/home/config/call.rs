@@ -42,8 +42,8 @@ impl HomeState {
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Outcome {
-        let durable = self.check_capacity(self.cx.env.map.raft_core(), turn)?;
-        self.cx.env.queues.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        let raft_core = self.check_capacity(self.cx.env.map.raft_core(), turn)?;
+        self.cx.env.queues.send(raft_core, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(None)
     }
 }
@@ -63,8 +63,8 @@ impl Connections {
             return;
         }
         if let Some(ticket) = waiter.conn.ticket() {
-            let answer = result::CallResult::Proposed(outcome.clone());
-            return turn.reply(ticket, answer);
+            let result = result::CallResult::Proposed(outcome.clone());
+            return turn.reply(ticket, result);
         }
         let body = if matches!(purpose, Purpose::Register | Purpose::Deregister) {
             crate::response::naming::proposed(purpose, outcome)

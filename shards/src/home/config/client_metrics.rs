@@ -11,7 +11,6 @@ use crate::key::{ConnKey, Core};
 use crate::message::waiter::Waiter;
 use bytes::Bytes;
 
-/// Running queries.
 #[derive(Debug, Default)]
 pub(crate) struct ClientQueries(Vec<PendingQuery>);
 

@@ -82,20 +82,20 @@ impl ConfigFixture {
     /// Applies the proposals among the effects and delivers the changes and replies to the home
     /// side. Returns the resulting effects.
     pub fn execute(&mut self, effects: &[Effect]) -> Vec<Effect> {
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         for core_request in requests(effects) {
             let CoreRequest::Propose { waiter, purpose, command } = core_request else {
                 panic!("{core_request:?}")
             };
             let outcome = Ok(self.state.apply(1, command, &mut Vec::new()));
-            answers.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
+            replies.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
         }
         let changes = self.state.publish();
         let mut all = self.bench.handle(Message::CoreReply {
             from: OWNER,
             core_reply: CoreReply::ConfigsChanged { changes },
         });
-        for core_reply in answers {
+        for core_reply in replies {
             all.extend(self.bench.owner_reply(core_reply));
         }
         all.extend(self.bench.drain());
@@ -137,8 +137,8 @@ impl ConfigFixture {
             Request::ConfigRemove(request) => validate::config::remove(&request, rules, caller),
             other => panic!("{other:?}"),
         };
-        let answer = self.state.apply(1, &command.unwrap(), &mut Vec::new());
-        assert!(matches!(answer, CommandReply::Done { .. }), "{answer:?}");
+        let reply = self.state.apply(1, &command.unwrap(), &mut Vec::new());
+        assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
         self.execute(&[])
     }
 
@@ -176,7 +176,6 @@ pub fn pushes(effects: &[Effect]) -> Vec<(ConnKey, &'static str, Value)> {
     effects.iter().filter_map(push).collect()
 }
 
-/// `requestId` of a push.
 pub fn id(push: &(ConnKey, &'static str, Value)) -> u64 {
     push.2["requestId"].as_str().unwrap().parse().unwrap()
 }

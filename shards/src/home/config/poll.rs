@@ -27,13 +27,12 @@ use receipts::{PollEvent, Receipts};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// A held poll.
 #[derive(Debug)]
 struct HeldPoll {
     client_ip: Box<str>,
     tag: Option<Box<str>>,
     ticket: u32,
-    /// First of its [`PollLink`]s.
+    /// Head of its list of [`PollLink`]s.
     first: u32,
     /// When the hold time ends; wraps.
     deadline: u32,
@@ -55,9 +54,9 @@ struct PollLink {
     md5: Option<Md5>,
     poll: u32,
     config: u32,
-    /// Index in the config's list of waits.
+    /// Index in [`PolledConfig::links`].
     position: u32,
-    /// Next wait of the same poll.
+    /// The next link of the same poll.
     next: u32,
     with_tenant: bool,
     /// The copy may be newer than the tables, so no change is reported.
@@ -73,12 +72,12 @@ const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a 
 #[derive(Debug)]
 struct PolledConfig {
     key: ConfigKey,
-    waits: Vec<u32>,
-    /// Its polls are being checked: it is in [`Polls::fanning`].
+    links: Vec<u32>,
+    /// Whether it is queued in [`Polls::fanning`] to have its polls checked.
     fanning: bool,
     /// It changed during the current round, so another round follows.
     again: bool,
-    /// Waits below this index have not been checked in this round.
+    /// Links below this index have not been checked in this round.
     cursor: u32,
 }
 
@@ -86,13 +85,13 @@ struct PolledConfig {
 #[derive(Debug)]
 pub struct Polls {
     held: Slab<HeldPoll>,
-    waits: Slab<PollLink>,
+    links: Slab<PollLink>,
     configs: Slab<PolledConfig>,
-    /// Index of `configs`.
+    /// Index into `configs`.
     by_key: Index,
-    /// Index of `held`.
+    /// Index into `held`.
     by_ticket: Index,
-    /// Configs whose polls are being checked, round-robin. May contain numbers of removed configs.
+    /// Configs whose polls are being checked, round-robin. May contain indexes of removed configs.
     fanning: VecDeque<u32>,
     pub(crate) receipts: Receipts,
     pub(crate) ledger: Ledger,
@@ -102,7 +101,7 @@ impl Polls {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             held: Slab::default(),
-            waits: Slab::default(),
+            links: Slab::default(),
             configs: Slab::default(),
             by_key: Index::new(hasher.clone()),
             by_ticket: Index::new(hasher.clone()),
@@ -112,7 +111,6 @@ impl Polls {
         }
     }
 
-    /// Number of held polls.
     pub fn len(&self) -> usize {
         self.held.len()
     }
@@ -121,18 +119,17 @@ impl Polls {
         self.held.is_empty()
     }
 
-    /// Whether polls are ready to complete.
     pub fn has_work(&self) -> bool {
         !self.fanning.is_empty()
     }
 
     fn has_capacity(&self, keys: usize) -> bool {
-        self.held.len() < POLLS_PER_CORE_MAX && self.waits.len() + keys <= POLL_KEYS_PER_CORE_MAX
+        self.held.len() < POLLS_PER_CORE_MAX && self.links.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
-    /// Holds a poll. Returns its number.
+    /// Holds a poll. Returns its index.
     fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
-        let Poll { items: wants, client_ip, tag, hold_ms: _ } = poll;
+        let Poll { items, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
             client_ip,
             tag,
@@ -144,11 +141,11 @@ impl Polls {
         };
         let poll = self.held.insert(held);
         self.by_ticket.insert(&ticket, poll);
-        for PollItem { key, md5, with_tenant } in wants {
+        for PollItem { key, md5, with_tenant } in items {
             self.ledger.add(key.name().namespace, Amount::watches(1));
             let config = self.config_or_insert(key);
-            let waits = &mut self.configs[config].waits;
-            let position = waits.len() as u32;
+            let links = &mut self.configs[config].links;
+            let position = links.len() as u32;
             let next = self.held[poll].first;
             let md5 = Md5::parse(&md5);
             let (is_unverified, was_current) = (false, true);
@@ -162,14 +159,14 @@ impl Polls {
                 is_unverified,
                 was_current,
             };
-            let wait = self.waits.insert(link);
-            waits.push(wait);
-            self.held[poll].first = wait;
+            let link_index = self.links.insert(link);
+            links.push(link_index);
+            self.held[poll].first = link_index;
         }
         poll
     }
 
-    /// The number of a config, if polls wait for it.
+    /// The index of a config, if any poll waits for it.
     fn config(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.configs[at].key == *key)
     }
@@ -178,8 +175,8 @@ impl Polls {
         if let Some(config) = self.config(&key) {
             return config;
         }
-        let (waits, fanning, again, cursor) = (Vec::new(), false, false, 0);
-        let config = self.configs.insert(PolledConfig { key, waits, fanning, again, cursor });
+        let (links, fanning, again, cursor) = (Vec::new(), false, false, 0);
+        let config = self.configs.insert(PolledConfig { key, links, fanning, again, cursor });
         self.by_key.insert(&self.configs[config].key, config);
         config
     }
@@ -189,22 +186,22 @@ impl Polls {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
         let mut next = held.first;
-        while let Some(wait) = self.waits.remove(next) {
-            next = wait.next;
-            let awaited = &mut self.configs[wait.config];
+        while let Some(link) = self.links.remove(next) {
+            next = link.next;
+            let polled = &mut self.configs[link.config];
             let event = match is_completed {
-                true => PollEvent::Completed { was_current: wait.was_current },
+                true => PollEvent::Completed { was_current: link.was_current },
                 false => PollEvent::Disconnected,
             };
-            self.receipts.record(tables, (&awaited.key, wait.md5), held.labels(), event);
-            self.ledger.add(awaited.key.name().namespace, Amount::watches(-1));
-            awaited.waits.swap_remove(wait.position as usize);
-            if let Some(moved) = awaited.waits.get(wait.position as usize) {
-                self.waits[*moved].position = wait.position;
+            self.receipts.record(tables, (&polled.key, link.md5), held.labels(), event);
+            self.ledger.add(polled.key.name().namespace, Amount::watches(-1));
+            polled.links.swap_remove(link.position as usize);
+            if let Some(moved) = polled.links.get(link.position as usize) {
+                self.links[*moved].position = link.position;
             }
-            if awaited.waits.is_empty() {
-                let awaited = self.configs.remove(wait.config).expect("looked at above");
-                self.by_key.remove(&awaited.key, wait.config);
+            if polled.links.is_empty() {
+                let polled = self.configs.remove(link.config).expect("looked at above");
+                self.by_key.remove(&polled.key, link.config);
             }
         }
         Some(held.ticket)
@@ -221,30 +218,30 @@ impl Polls {
     /// A config changed; the tables already contain the new state.
     pub(crate) fn config_changed(&mut self, key: &ConfigKey) {
         let Some(config) = self.config(key) else { return };
-        let awaited = &mut self.configs[config];
-        // Waits that this round has already checked must be checked again.
-        if std::mem::replace(&mut awaited.fanning, true) {
-            awaited.again = true;
+        let polled = &mut self.configs[config];
+        // Links that this round has already checked must be checked again.
+        if std::mem::replace(&mut polled.fanning, true) {
+            polled.again = true;
         } else {
-            awaited.cursor = awaited.waits.len() as u32;
+            polled.cursor = polled.links.len() as u32;
             self.fanning.push_back(config);
         }
     }
 
     /// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
-        self.config(key).map_or(0, |config| self.configs[config].waits.len())
+        self.config(key).map_or(0, |config| self.configs[config].links.len())
     }
 
-    /// The counts of the polls since each recent change of a config.
+    /// The poll counts since each recent change of a config.
     pub(crate) fn read_receipts(
         &self,
         key: &ConfigKey,
         tables: &Tables,
         run_time_ms: u64,
     ) -> Vec<PollReceipt> {
-        let waits = self.config(key).into_iter().flat_map(|config| &self.configs[config].waits);
-        let links = waits.map(|wait| &self.waits[*wait]);
+        let indexes = self.config(key).into_iter().flat_map(|config| &self.configs[config].links);
+        let links = indexes.map(|index| &self.links[*index]);
         let held = links.map(|link| (self.held[link.poll].labels(), link.md5));
         self.receipts.read(tables, key, run_time_ms, held)
     }
@@ -252,9 +249,9 @@ impl Polls {
     /// Client addresses of the polls that wait for a config, with the clients' MD5.
     pub(crate) fn waiting_for(&self, key: &ConfigKey, mut visit: impl FnMut(&str, String)) {
         let Some(config) = self.config(key) else { return };
-        for wait in &self.configs[config].waits {
-            let wait = &self.waits[*wait];
-            visit(&self.held[wait.poll].client_ip, md5_string(wait.md5));
+        for link in &self.configs[config].links {
+            let link = &self.links[*link];
+            visit(&self.held[link.poll].client_ip, md5_string(link.md5));
         }
     }
 
@@ -262,39 +259,39 @@ impl Polls {
     pub(crate) fn polled_by(&self, client_ip: &str, mut visit: impl FnMut(&ConfigKey, String)) {
         for (_, held) in self.held.iter().filter(|(_, held)| *held.client_ip == *client_ip) {
             let mut next = held.first;
-            while let Some(wait) = self.waits.get(next) {
-                next = wait.next;
-                visit(&self.configs[wait.config].key, md5_string(wait.md5));
+            while let Some(link) = self.links.get(next) {
+                next = link.next;
+                visit(&self.configs[link.config].key, md5_string(link.md5));
             }
         }
     }
 
-    /// The config's next wait to check in this round; `None` when the round has ended.
-    fn next_wait(&mut self, config: u32) -> Option<u32> {
-        let awaited = self.configs.get_mut(config)?;
-        if !awaited.fanning {
+    /// The config's next link to check in this round; `None` when the round has ended.
+    fn next_link(&mut self, config: u32) -> Option<u32> {
+        let polled = self.configs.get_mut(config)?;
+        if !polled.fanning {
             return None;
         }
-        awaited.cursor = awaited.cursor.min(awaited.waits.len() as u32);
-        if awaited.cursor == 0 {
-            awaited.fanning = std::mem::take(&mut awaited.again);
-            if !awaited.fanning {
+        polled.cursor = polled.cursor.min(polled.links.len() as u32);
+        if polled.cursor == 0 {
+            polled.fanning = std::mem::take(&mut polled.again);
+            if !polled.fanning {
                 return None;
             }
-            awaited.cursor = awaited.waits.len() as u32;
+            polled.cursor = polled.links.len() as u32;
         }
-        awaited.cursor -= 1;
-        Some(awaited.waits[awaited.cursor as usize])
+        polled.cursor -= 1;
+        Some(polled.links[polled.cursor as usize])
     }
 
     /// The change to respond with, if the client's variant differs from its copy.
-    fn change_for(&self, wait: u32, entry: Option<&Arc<Entry>>) -> Option<ChangedConfig> {
-        let wait = &self.waits[wait];
-        let labels = self.held[wait.poll].labels();
-        let seen = entry.and_then(|entry| entry.variant_for(labels)).map(|seen| seen.md5);
-        let key = self.configs[wait.config].key.clone();
-        (seen != wait.md5 && !wait.is_unverified)
-            .then_some(ChangedConfig { key, with_tenant: wait.with_tenant })
+    fn change_for(&self, link: u32, entry: Option<&Arc<Entry>>) -> Option<ChangedConfig> {
+        let link = &self.links[link];
+        let labels = self.held[link.poll].labels();
+        let served = entry.and_then(|entry| entry.variant_for(labels)).map(|served| served.md5);
+        let key = self.configs[link.config].key.clone();
+        (served != link.md5 && !link.is_unverified)
+            .then_some(ChangedConfig { key, with_tenant: link.with_tenant })
     }
 }
 

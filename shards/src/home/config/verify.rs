@@ -1,4 +1,4 @@
-//! Keeps a node that lags from moving clients back to older content.
+//! Prevents a lagging node from rolling clients back to older content.
 //!
 //! A client whose copy differs from the tables is either behind this node or ahead of it, and an
 //! MD5 does not say which. Its copy is *unverified*, and it is not notified, until a round that
@@ -38,7 +38,7 @@ struct DeferredResponse {
     differences: Vec<(ListenContext<'static>, Option<ConfigKey>)>,
 }
 
-/// The rounds of one core, and what waits for them.
+/// The verification rounds of one core, and the records and responses that wait for them.
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
     /// Arrived after the latest round began.

@@ -17,16 +17,16 @@ use std::collections::{BTreeSet, VecDeque};
 /// Scans of the config tables in progress. Each processes a slice in its turn.
 #[derive(Debug, Default)]
 pub(crate) struct Scans {
-    scans: VecDeque<Scan>,
+    queue: VecDeque<Scan>,
 }
 
 impl Scans {
     pub(crate) fn is_empty(&self) -> bool {
-        self.scans.is_empty()
+        self.queue.is_empty()
     }
 
     pub(crate) fn clear(&mut self) {
-        self.scans.clear();
+        self.queue.clear();
     }
 }
 
@@ -41,7 +41,7 @@ pub struct Scan {
     is_resync: bool,
     next_slot: u32,
     /// The matches; at most one more than may be sent.
-    found: BTreeSet<ConfigKey>,
+    matches: BTreeSet<ConfigKey>,
 }
 
 impl Scan {
@@ -51,10 +51,10 @@ impl Scan {
             let slot = tables.slot(self.next_slot);
             let formal = slot.entries().iter().filter(|entry| entry.formal.is_some());
             for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
-                self.found.insert(entry.key.clone());
+                self.matches.insert(entry.key.clone());
             }
             self.next_slot += 1;
-            if self.found.len() > max {
+            if self.matches.len() > max {
                 self.next_slot = SLOTS;
             }
         }
@@ -68,8 +68,8 @@ fn exists(tables: &Tables, key: &ConfigKey) -> bool {
 
 /// Parses `dataId+group+tenant`, the format in which clients list the names they know.
 pub fn parse_group_key(text: &str) -> Option<ConfigKey> {
-    let plain = |part: &str| part.replace("%2B", "+").replace("%25", "%");
-    let mut parts = text.split('+').map(plain);
+    let unescape = |part: &str| part.replace("%2B", "+").replace("%25", "%");
+    let mut parts = text.split('+').map(unescape);
     let (data_id, group) = (parts.next()?, parts.next()?);
     let namespace = parts.next().filter(|namespace| !namespace.trim().is_empty());
     let namespace = namespace.as_deref().unwrap_or(crate::key::PUBLIC);

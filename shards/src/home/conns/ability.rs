@@ -15,7 +15,6 @@ pub const SERVER_ABILITIES: &[(&str, bool)] = &[
 
 const AI_ABILITIES: [&str; 4] = ["mcp", "agent", "agentCardV1", "mcpDraftRelease"];
 
-/// The abilities of a server with or without the AI registry.
 pub fn abilities(has_ai: bool) -> Vec<(&'static str, bool)> {
     let mut abilities = SERVER_ABILITIES.to_vec();
     if has_ai {

@@ -2,7 +2,7 @@
 
 use crate::containers::slab::END;
 use crate::home::conns::published::PublishedServices;
-use crate::home::fuzzy::delivery::Fuzzy;
+use crate::home::fuzzy::delivery::ConnWatches;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
@@ -29,9 +29,9 @@ pub enum Stage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpectedResponse {
     Nothing,
-    /// To a detection request, which checks whether the client is alive.
+    /// A response to a detection request, which checks whether the client is alive.
     Detection,
-    /// To the request to reconnect to another server; after that, the end of the connection.
+    /// A response to the request to reconnect to another server, and then the disconnect.
     Reset,
     /// Like `Reset`, but the client may stay.
     OptionalReset,
@@ -56,8 +56,7 @@ pub struct Connection {
     pub waiting_until: u32,
     /// Low bits of the number of the request that needs this response. Wraps around.
     pub waiting_number: u32,
-    /// Since when the client does not read. Wraps around. Only valid while
-    /// [`Connection::congested`].
+    /// When the client stopped reading. Wraps around. Only valid while [`Connection::congested`].
     pub congested_since: u32,
     pub generation: u32,
     /// Its interned setup; [`END`] before the setup.
@@ -71,9 +70,9 @@ pub struct Connection {
     peer_port: u16,
     pub stage: Stage,
     pub waiting: ExpectedResponse,
-    /// The client leaves more unread than the limit, so nothing is pushed.
+    /// The client's unread output exceeds the limit, so nothing is pushed.
     pub congested: bool,
-    /// Its label `module` makes it a naming client.
+    /// Whether its `module` label makes it a naming client.
     pub naming: bool,
     /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
     pub is_rejected: bool,
@@ -90,13 +89,13 @@ pub struct Links {
     /// Services it publishes, as of the last request sent.
     pub published: PublishedServices,
     /// Its fuzzy watches of services, with their waiting messages.
-    pub fuzzy: Option<Box<Fuzzy<ServiceKey>>>,
+    pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     /// Configs it listens to.
     pub listeners: SubscriptionList,
     /// The `Vipserver-Tag` of its latest listen request.
     pub listen_tag: Option<Box<str>>,
     /// Its fuzzy watches of configs, with their waiting messages.
-    pub config_fuzzy: Option<Box<Fuzzy<ConfigKey>>>,
+    pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,
     /// Set if it may use locks. Lower fencing tokens were granted before its setup.
     pub first_lock_token: Option<NonZeroU64>,
 }
@@ -107,7 +106,6 @@ impl Connection {
         matches!(self.waiting, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
 
-    /// A transport that was just accepted.
     pub fn new(key: ConnKey, peer: SocketAddr, id_ms: u64, now_ms: u64) -> Self {
         let peer_ip = match peer.ip() {
             IpAddr::V4(ip) => ip.to_ipv6_mapped(),
@@ -165,7 +163,7 @@ impl Connection {
         }
     }
 
-    /// Takes the next request number of this connection.
+    /// Allocates the next request number.
     pub fn next_request(&mut self) -> u64 {
         self.requests += 1;
         self.requests

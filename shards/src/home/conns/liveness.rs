@@ -36,7 +36,7 @@ impl Connection {
         let waiting_until = expand_deadline(self.waiting_until, now_ms);
         let alive = match (self.stage, self.waiting) {
             (Stage::Closing, _) => return None,
-            // HTTP/2's own keep-alive finds dead ones.
+            // HTTP/2 keep-alive detects dead connections.
             (Stage::WithoutSetup, _) => None,
             (Stage::Accepted, _) => Some(self.last_active_ms + u64::from(settings.setup_ms)),
             (Stage::Registered, ExpectedResponse::Nothing) => {
@@ -62,7 +62,7 @@ impl Phase {
 }
 
 impl ConnectionTable {
-    /// The next registered and eligible connections from `cursor` on, which is advanced.
+    /// The next eligible registered connections, starting at `cursor`, which is advanced.
     fn next_clients(
         &self,
         cursor: &mut u32,
@@ -115,12 +115,12 @@ impl Connections {
         match connection.deadline(&env.settings, now_ms) {
             None => {}
             Some(deadline) if deadline > now_ms => self.arm_connection(env, slot, now_ms),
-            Some(_) => self.connection_late(env, conn, turn)?,
+            Some(_) => self.deadline_passed(env, conn, turn)?,
         }
         Ok(())
     }
 
-    fn connection_late(
+    fn deadline_passed(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -148,7 +148,7 @@ impl Connections {
                 return Ok(());
             }
             _ => {
-                self.detect(env, conn, turn);
+                self.send_detection(env, conn, turn);
                 return Ok(());
             }
         };
@@ -157,7 +157,7 @@ impl Connections {
 
     /// Sends a detection request to an idle client. A congested connection gets none, but the same
     /// time to show activity.
-    fn detect(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
+    fn send_detection(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
         let number = connection.next_request();
@@ -201,14 +201,14 @@ impl Connections {
                     (turn.run_time_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
             ExpectedResponse::Reset => return Err(Close(conn, env.phase.reset_reason())),
-            ExpectedResponse::Detection if accepted => connection.active(turn.run_time_ms),
+            ExpectedResponse::Detection if accepted => connection.record_activity(turn.run_time_ms),
             ExpectedResponse::Detection => return Err(Close(conn, CloseReason::Ejected)),
         }
         Ok(true)
     }
 
     /// The connection became congested, or is no longer congested. Returns true if pushes resume.
-    pub(crate) fn congestion(
+    pub(crate) fn set_congested(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -248,8 +248,8 @@ impl Connections {
     /// Redirects some clients to another server.
     pub(crate) fn reset(&mut self, env: &mut Env, reset: &Reset, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
-        // Lock clients are not rebalanced. They do leave a node that cannot write, which names no
-        // target, because they cannot renew there.
+        // Lock clients are not rebalanced. They are only redirected from a node that cannot write
+        // (a reset without a target), because they cannot renew locks there.
         let is_eligible = |it: &Connection| {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
                 && (reset.clients != ResetScope::Subscribers || it.subscriptions.count > 0)

@@ -8,19 +8,19 @@ use crate::key::ServiceKey;
 use ahash::RandomState;
 use std::collections::HashMap;
 
-/// Up to this size the list is searched; beyond it there is a hash index. Most clients publish one
-/// service, gateways thousands.
-const LISTED_MAX: usize = 16;
+/// Up to this size the list is searched linearly; beyond it a hash index is used. Most clients
+/// publish one service, gateways thousands.
+const LINEAR_SEARCH_MAX: usize = 16;
 
 /// A set of services in insertion order, except that a removal moves the last one.
 #[derive(Debug, Default)]
 pub struct PublishedServices {
     list: Vec<ServiceKey>,
-    index: Option<HashMap<ServiceKey, Indexed, RandomState>>,
+    index: Option<HashMap<ServiceKey, IndexEntry, RandomState>>,
 }
 
 #[derive(Debug)]
-struct Indexed {
+struct IndexEntry {
     position: u32,
     /// The [`request_id`] of the latest request. Keeping its key instead would free a cold
     /// allocation in every registration of a gateway.
@@ -48,7 +48,7 @@ impl PublishedServices {
     /// Adds a service, and records its request as the latest.
     pub fn insert(&mut self, service: &ServiceKey, hasher: &RandomState) {
         let entry = |position: usize, service: &ServiceKey| {
-            (service.clone(), Indexed { position: position as u32, latest: request_id(service) })
+            (service.clone(), IndexEntry { position: position as u32, latest: request_id(service) })
         };
         if let Some(index) = &mut self.index {
             if let Some(indexed) = index.get_mut(service) {
@@ -61,7 +61,7 @@ impl PublishedServices {
             self.list[at] = service.clone();
         } else {
             self.list.push(service.clone());
-            if self.list.len() > LISTED_MAX {
+            if self.list.len() > LINEAR_SEARCH_MAX {
                 let mut index = HashMap::with_hasher(hasher.clone());
                 index.extend(self.list.iter().enumerate().map(|(at, service)| entry(at, service)));
                 self.index = Some(index);
@@ -69,7 +69,6 @@ impl PublishedServices {
         }
     }
 
-    /// Removes a service, if it is in the set.
     pub fn remove(&mut self, service: &ServiceKey) {
         let Some(at) = self.position(service) else { return };
         self.list.swap_remove(at);
@@ -101,7 +100,7 @@ impl PublishedServices {
         self.list.iter()
     }
 
-    /// At most `len` of them, starting at position `from`.
+    /// At most `len` services, starting at position `from`.
     pub fn slice(&self, from: usize, len: usize) -> &[ServiceKey] {
         let from = from.min(self.list.len());
         &self.list[from..(from + len).min(self.list.len())]
@@ -146,7 +145,7 @@ mod tests {
     fn only_the_latest_request_is_retracted() {
         let hasher = RandomState::with_seed(1);
         let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
-        for others in [0, LISTED_MAX, 100] {
+        for others in [0, LINEAR_SEARCH_MAX, 100] {
             let mut published = PublishedServices::default();
             (1..=others).for_each(|n| published.insert(&key(n), &hasher));
             let (first, second) = (key(0), key(0));

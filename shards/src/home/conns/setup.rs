@@ -21,8 +21,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU64;
 
 impl Connection {
-    /// Records activity of the client.
-    pub fn active(&mut self, now_ms: u64) {
+    pub fn record_activity(&mut self, now_ms: u64) {
         self.last_active_ms = now_ms;
         if self.waiting == ExpectedResponse::Detection {
             self.waiting = ExpectedResponse::Nothing;
@@ -84,7 +83,7 @@ impl Connections {
                 }
                 env.counters.modules[module_index(profile.module)] += 1;
                 connection.profile = self.profiles.intern(profile);
-                self.storm.arrival(turn.run_time_ms);
+                self.storm.record_setup(turn.run_time_ms);
             }
         }
         if setup.ability_table.is_some() {

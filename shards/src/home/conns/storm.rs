@@ -17,15 +17,15 @@ pub(crate) struct SetupRate {
     arrivals_min: u64,
     /// Time after which new connections are no longer counted as reconnects.
     ends_ms: u64,
-    window_began_ms: u64,
-    arrived: u64,
+    window_start_ms: u64,
+    setups: u64,
     /// Number of consecutive busy windows.
     windows: u64,
 }
 
 impl SetupRate {
     pub fn new(arrivals_min: u64) -> Self {
-        Self { arrivals_min, ends_ms: 0, window_began_ms: 0, arrived: 0, windows: 0 }
+        Self { arrivals_min, ends_ms: 0, window_start_ms: 0, setups: 0, windows: 0 }
     }
 
     /// The node starts to serve clients.
@@ -33,30 +33,29 @@ impl SetupRate {
         self.ends_ms = now_ms + STORM_AFTER_START_MS;
     }
 
-    /// Records a connection setup.
-    pub fn arrival(&mut self, now_ms: u64) {
+    pub fn record_setup(&mut self, now_ms: u64) {
         self.close_window(now_ms);
-        self.arrived += 1;
+        self.setups += 1;
     }
 
     /// Whether a storm is in progress, so that changes are delayed.
     pub fn is_exceeded(&mut self, now_ms: u64) -> bool {
         self.close_window(now_ms);
-        let may_be = now_ms < self.ends_ms && self.windows >= STORM_WINDOWS;
-        may_be || self.arrivals_min == 0
+        let is_storm = now_ms < self.ends_ms && self.windows >= STORM_WINDOWS;
+        is_storm || self.arrivals_min == 0
     }
 
     /// Ends the current window if its time is over. Every setup does this as well, so if a window
     /// was open for twice its length, it had no setups for a whole window: the storm has ended.
     fn close_window(&mut self, now_ms: u64) {
-        let passed_ms = now_ms.saturating_sub(self.window_began_ms);
-        if passed_ms < STORM_WINDOW_MS {
+        let elapsed_ms = now_ms.saturating_sub(self.window_start_ms);
+        if elapsed_ms < STORM_WINDOW_MS {
             return;
         }
-        let full = passed_ms < 2 * STORM_WINDOW_MS && self.arrived >= self.arrivals_min;
-        self.windows = if full { self.windows + 1 } else { 0 };
-        self.window_began_ms = now_ms;
-        self.arrived = 0;
+        let is_busy = elapsed_ms < 2 * STORM_WINDOW_MS && self.setups >= self.arrivals_min;
+        self.windows = if is_busy { self.windows + 1 } else { 0 };
+        self.window_start_ms = now_ms;
+        self.setups = 0;
     }
 }
 
@@ -64,11 +63,11 @@ impl SetupRate {
 mod tests {
     use super::*;
 
-    const ENOUGH: u64 = 125;
+    const THRESHOLD: u64 = 125;
     const START_MS: u64 = 1_000_000;
 
     fn after_start() -> SetupRate {
-        let mut storm = SetupRate::new(ENOUGH);
+        let mut storm = SetupRate::new(THRESHOLD);
         storm.node_started(START_MS);
         storm
     }
@@ -76,31 +75,31 @@ mod tests {
     /// Simulates windows with this many setups each. Returns in how many of them a storm was in
     /// progress.
     fn windows(storm: &mut SetupRate, from_ms: u64, windows: u64, arrivals: u64) -> u64 {
-        let mut raging = 0;
+        let mut storm_windows = 0;
         for window in 0..windows {
             let now_ms = from_ms + window * STORM_WINDOW_MS;
-            raging += u64::from(storm.is_exceeded(now_ms));
+            storm_windows += u64::from(storm.is_exceeded(now_ms));
             for _ in 0..arrivals {
-                storm.arrival(now_ms);
+                storm.record_setup(now_ms);
             }
         }
-        raging
+        storm_windows
     }
 
     #[test]
     fn storm_needs_sustained_arrivals_and_ends_immediately() {
         let mut storm = after_start();
         let start = START_MS;
-        assert_eq!(windows(&mut storm, start, 1_000, ENOUGH - 1), 0, "too few");
+        assert_eq!(windows(&mut storm, start, 1_000, THRESHOLD - 1), 0, "too few");
         let start = start + 1_000 * STORM_WINDOW_MS;
-        assert_eq!(windows(&mut storm, start, STORM_WINDOWS, ENOUGH), 0, "not for long yet");
+        assert_eq!(windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0, "not for long yet");
         let start = start + STORM_WINDOWS * STORM_WINDOW_MS;
-        assert_eq!(windows(&mut storm, start, 100, ENOUGH), 100);
+        assert_eq!(windows(&mut storm, start, 100, THRESHOLD), 100);
         let start = start + 100 * STORM_WINDOW_MS;
         assert!(storm.is_exceeded(start));
         let start = start + STORM_WINDOW_MS;
         assert!(!storm.is_exceeded(start), "nobody came any more");
-        assert_eq!(windows(&mut storm, start, STORM_WINDOWS, ENOUGH), 0);
+        assert_eq!(windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0);
     }
 
     #[test]
@@ -114,6 +113,6 @@ mod tests {
     fn storm_detection_ends_long_after_startup() {
         let mut storm = after_start();
         let late_ms = START_MS + STORM_AFTER_START_MS - 50 * STORM_WINDOW_MS;
-        assert_eq!(windows(&mut storm, late_ms, 100, ENOUGH), 50 - STORM_WINDOWS);
+        assert_eq!(windows(&mut storm, late_ms, 100, THRESHOLD), 50 - STORM_WINDOWS);
     }
 }

@@ -8,9 +8,9 @@ use crate::home::conns::connection::Connection;
 use crate::key::{ConnKey, Home};
 
 /// Records in one page. Small, so that a few connections cost little memory.
-const PAGE: usize = 64;
+const PAGE_SLOTS: usize = 64;
 
-type Page = Box<[Option<Connection>; PAGE]>;
+type Page = Box<[Option<Connection>; PAGE_SLOTS]>;
 
 /// The connections of one home core.
 #[derive(Debug)]
@@ -21,7 +21,6 @@ pub struct ConnectionTable {
 }
 
 impl ConnectionTable {
-    /// The core of this table.
     pub fn home(&self) -> Home {
         self.home
     }
@@ -30,7 +29,6 @@ impl ConnectionTable {
         Self { home, pages: Vec::new(), len: 0 }
     }
 
-    /// Number of connections.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -41,7 +39,7 @@ impl ConnectionTable {
 
     /// One more than the highest slot ever used, rounded up to a page.
     pub fn slots(&self) -> u32 {
-        (self.pages.len() * PAGE) as u32
+        (self.pages.len() * PAGE_SLOTS) as u32
     }
 
     /// Stores a connection in its slot, which must be free.
@@ -51,14 +49,13 @@ impl ConnectionTable {
             self.pages.resize_with(page + 1, || None);
         }
         let (records, used) =
-            self.pages[page].get_or_insert_with(|| (Box::new([const { None }; PAGE]), 0));
+            self.pages[page].get_or_insert_with(|| (Box::new([const { None }; PAGE_SLOTS]), 0));
         let before = records[offset].replace(connection);
         assert!(before.is_none(), "a slot is reused only after its connection's end was reported");
         *used += 1;
         self.len += 1;
     }
 
-    /// Removes a connection.
     pub fn remove(&mut self, key: ConnKey) -> Option<Connection> {
         self.get(key)?;
         let (page, offset) = split(key.slot);
@@ -72,41 +69,37 @@ impl ConnectionTable {
         connection
     }
 
-    /// The connection, unless its slot holds another one now.
+    /// The connection, unless its slot has been reused.
     pub fn get(&self, key: ConnKey) -> Option<&Connection> {
         self.at(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
-    /// The connection, unless its slot holds another one now.
+    /// The connection, unless its slot has been reused.
     pub fn get_mut(&mut self, key: ConnKey) -> Option<&mut Connection> {
         self.at_mut(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
-    /// The connection in this slot.
     pub fn at(&self, slot: u32) -> Option<&Connection> {
         let (page, offset) = split(slot);
         self.pages.get(page)?.as_ref()?.0[offset].as_ref()
     }
 
-    /// The connection in this slot.
     pub fn at_mut(&mut self, slot: u32) -> Option<&mut Connection> {
         let (page, offset) = split(slot);
         self.pages.get_mut(page)?.as_mut()?.0[offset].as_mut()
     }
 
-    /// The key of the connection in this slot.
     pub fn key_of(&self, slot: u32, connection: &Connection) -> ConnKey {
         ConnKey { home: self.home, slot, generation: connection.generation }
     }
 
-    /// The key of the connection in this slot.
     pub fn key_at(&self, slot: u32) -> Option<ConnKey> {
         self.at(slot).map(|connection| self.key_of(slot, connection))
     }
 }
 
 fn split(slot: u32) -> (usize, usize) {
-    (slot as usize / PAGE, slot as usize % PAGE)
+    (slot as usize / PAGE_SLOTS, slot as usize % PAGE_SLOTS)
 }
 
 #[cfg(test)]

@@ -23,11 +23,11 @@ pub struct FuzzyTiming {
     pub finish_ms: u64,
     /// `totalBatch` and `currentBatch` of the final message.
     pub finish_batches: usize,
-    /// A message without an ack for this long has failed, ms.
+    /// Ack timeout, ms.
     pub timeout_ms: u64,
     /// From a negative ack to the retry, ms.
     pub repeat_ms: u64,
-    /// The n-th retry is sent n times this after the failure, ms; 0 for at once.
+    /// The n-th retry is sent n times this after the failure, ms; 0 for no delay.
     pub step_ms: u64,
     /// Number of retries of one message before the connection is closed; `None`: unlimited.
     pub tries_max: Option<u8>,
@@ -35,7 +35,7 @@ pub struct FuzzyTiming {
 
 /// The fuzzy watches of one connection. Allocated only for connections that have some.
 #[derive(Debug)]
-pub struct Fuzzy<N> {
+pub struct ConnWatches<N> {
     pub(super) watches: Vec<PatternWatch>,
     pub(super) deliveries: Vec<Delivery<N>>,
     /// Names that the client has and this node lacks, until a verification round.
@@ -48,7 +48,7 @@ pub struct Fuzzy<N> {
     pub(super) queued: bool,
 }
 
-impl<N> Default for Fuzzy<N> {
+impl<N> Default for ConnWatches<N> {
     fn default() -> Self {
         let (watches, deliveries, unverified, disclosed) = Default::default();
         Self { watches, deliveries, unverified, disclosed, timer: NO_TICK, queued: false }
@@ -76,13 +76,13 @@ pub(super) struct Delivery<N> {
 
 #[derive(Debug)]
 pub(super) enum Payload<N> {
-    Sync(Box<Sync<N>>),
+    Sync(Box<SyncBatch<N>>),
     Change { name: N, change: NameChange },
 }
 
 /// One batch of a synchronisation.
 #[derive(Debug)]
-pub(super) struct Sync<N> {
+pub(super) struct SyncBatch<N> {
     kind: SyncKind,
     pub pattern: Box<str>,
     contexts: Vec<(N, NameChange)>,
@@ -95,31 +95,29 @@ impl<N> Delivery<N> {
         Self { payload, due_ms, number: None, tries: 0 }
     }
 
-    fn is(&self, kind: SyncKind, pattern: &str) -> bool {
+    fn is_batch(&self, kind: SyncKind, pattern: &str) -> bool {
         matches!(&self.payload, Payload::Sync(sync) if sync.kind == kind && *sync.pattern == *pattern)
     }
 
     /// Records a negative ack or a timeout, and schedules the retry.
-    pub fn failed(&mut self, pace: &FuzzyTiming, now: u64) {
+    pub fn failed(&mut self, timing: &FuzzyTiming, now: u64) {
         self.tries = self.tries.saturating_add(1);
         self.number = None;
-        self.due_ms = now + pace.step_ms * u64::from(self.tries);
+        self.due_ms = now + timing.step_ms * u64::from(self.tries);
     }
 
-    /// Whether it has no retries left.
-    pub fn has_no_retries(&self, pace: &FuzzyTiming) -> bool {
-        pace.tries_max.is_some_and(|max| self.tries > max)
+    pub fn has_no_retries(&self, timing: &FuzzyTiming) -> bool {
+        timing.tries_max.is_some_and(|max| self.tries > max)
     }
 }
 
-impl<N: Name> Fuzzy<N> {
-    /// The watched patterns.
+impl<N: Name> ConnWatches<N> {
     pub fn patterns(&self) -> impl Iterator<Item = &str> {
-        self.watches.iter().map(|watching| &*watching.pattern)
+        self.watches.iter().map(|watch| &*watch.pattern)
     }
 
     pub(super) fn position(&self, pattern: &str) -> Option<usize> {
-        self.watches.iter().position(|watching| *watching.pattern == *pattern)
+        self.watches.iter().position(|watch| *watch.pattern == *pattern)
     }
 
     /// Removes a watch with its batches, and pending changes that no other watch of the connection
@@ -127,11 +125,14 @@ impl<N: Name> Fuzzy<N> {
     /// an outdated state. Returns true if the watch was active.
     pub(super) fn remove(&mut self, at: usize) -> bool {
         let removed = self.watches.swap_remove(at);
-        let left: Vec<_> =
-            self.watches.iter().filter_map(|left| Pattern::parse(&left.pattern)).collect();
+        let remaining: Vec<_> = self
+            .watches
+            .iter()
+            .filter_map(|remaining| Pattern::parse(&remaining.pattern))
+            .collect();
         self.deliveries.retain(|delivery| match &delivery.payload {
             Payload::Sync(sync) => *sync.pattern != *removed.pattern,
-            Payload::Change { name, .. } => left.iter().any(|pattern| pattern.matches(name)),
+            Payload::Change { name, .. } => remaining.iter().any(|pattern| pattern.matches(name)),
         });
         removed.active
     }
@@ -142,22 +143,22 @@ impl<N: Name> Fuzzy<N> {
         &mut self,
         watch: &Watch,
         differences: Vec<(N, NameChange)>,
-        pace: &FuzzyTiming,
+        timing: &FuzzyTiming,
         now: u64,
     ) {
         let kind = if watch.initializing { SyncKind::Init } else { SyncKind::Diff };
         let outdated = |delivery: &Delivery<N>| {
-            delivery.is(kind, &watch.pattern)
-                || watch.initializing && delivery.is(SyncKind::Finish, &watch.pattern)
+            delivery.is_batch(kind, &watch.pattern)
+                || watch.initializing && delivery.is_batch(SyncKind::Finish, &watch.pattern)
         };
         self.deliveries.retain(|delivery| !outdated(delivery));
-        let total = differences.len().div_ceil(pace.batch);
-        for (at, contexts) in differences.chunks(pace.batch).enumerate() {
+        let total = differences.len().div_ceil(timing.batch);
+        for (at, contexts) in differences.chunks(timing.batch).enumerate() {
             let contexts = contexts.to_vec();
-            self.sync(kind, &watch.pattern, contexts, (total, at + 1), now + pace.first_ms);
+            self.sync(kind, &watch.pattern, contexts, (total, at + 1), now + timing.first_ms);
         }
         if total == 0 && watch.initializing {
-            self.finish(&watch.pattern, pace, now + pace.first_ms);
+            self.finish(&watch.pattern, timing, now + timing.first_ms);
         }
     }
 
@@ -169,13 +170,13 @@ impl<N: Name> Fuzzy<N> {
         (total, current): (usize, usize),
         due_ms: u64,
     ) {
-        let sync = Sync { kind, pattern: pattern.into(), contexts, total, current };
+        let sync = SyncBatch { kind, pattern: pattern.into(), contexts, total, current };
         self.deliveries.push(Delivery::new(Payload::Sync(Box::new(sync)), due_ms));
     }
 
     /// Queues the final message of an initial synchronisation.
-    fn finish(&mut self, pattern: &str, pace: &FuzzyTiming, due_ms: u64) {
-        let batches = (pace.finish_batches, pace.finish_batches);
+    fn finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
+        let batches = (timing.finish_batches, timing.finish_batches);
         self.sync(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);
     }
 
@@ -245,22 +246,22 @@ impl<N: Name> Fuzzy<N> {
         &mut self,
         number: u64,
         accepted: bool,
-        pace: &FuzzyTiming,
+        timing: &FuzzyTiming,
         now: u64,
     ) {
         let is_acknowledged = |it: &Delivery<N>| it.number.is_some_and(|sent| sent.get() == number);
         let Some(at) = self.deliveries.iter().position(is_acknowledged) else { return };
         if !accepted {
             let delivery = &mut self.deliveries[at];
-            delivery.failed(pace, now);
-            delivery.due_ms = delivery.due_ms.max(now + pace.repeat_ms);
+            delivery.failed(timing, now);
+            delivery.due_ms = delivery.due_ms.max(now + timing.repeat_ms);
             return;
         }
         let Payload::Sync(sync) = self.deliveries.swap_remove(at).payload else { return };
         if sync.kind == SyncKind::Init
-            && !self.deliveries.iter().any(|other| other.is(SyncKind::Init, &sync.pattern))
+            && !self.deliveries.iter().any(|other| other.is_batch(SyncKind::Init, &sync.pattern))
         {
-            self.finish(&sync.pattern, pace, now + pace.finish_ms);
+            self.finish(&sync.pattern, timing, now + timing.finish_ms);
         }
     }
 
@@ -269,7 +270,7 @@ impl<N: Name> Fuzzy<N> {
     }
 }
 
-impl<N> Sync<N> {
+impl<N> SyncBatch<N> {
     pub fn message(&self) -> FuzzySync<'_, N> {
         FuzzySync {
             kind: self.kind,

@@ -16,7 +16,7 @@ pub struct Patterns<N> {
     records: Slab<WatchedPattern>,
     by_text: HashMap<Box<str>, u32, RandomState>,
     /// Added and removed names whose watchers were not all notified yet.
-    fans: HashMap<N, NameFanOut, RandomState>,
+    fan_outs: HashMap<N, NameFanOut, RandomState>,
     fanning: VecDeque<N>,
     /// Slots of connections with messages to send.
     ready: VecDeque<u32>,
@@ -33,8 +33,8 @@ struct WatchedPattern {
 #[derive(Debug)]
 struct NameFanOut {
     change: NameChange,
-    /// Patterns still to do, each with the index below which watchers were not notified. The number
-    /// of a pattern may have been reused, so it is matched again.
+    /// The remaining patterns, each with the index below which watchers were not notified. A
+    /// pattern's index may have been reused, so it is matched again.
     left: Vec<(u32, u32)>,
     /// The name changed again after some watchers were notified, so another round follows.
     again: bool,
@@ -45,25 +45,23 @@ impl<N: Name> Patterns<N> {
         Self {
             records: Slab::default(),
             by_text: HashMap::with_hasher(hasher.clone()),
-            fans: HashMap::with_hasher(hasher),
+            fan_outs: HashMap::with_hasher(hasher),
             fanning: VecDeque::new(),
             ready: VecDeque::new(),
         }
     }
 
-    /// Whether messages can be sent now.
     pub fn has_work(&self) -> bool {
         !self.ready.is_empty() || !self.fanning.is_empty()
     }
 
-    /// Drops everything that waits to be sent.
+    /// Drops all pending notifications.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
         self.fanning = VecDeque::new();
-        self.fans.clear();
+        self.fan_outs.clear();
     }
 
-    /// Number of watched patterns.
     pub fn len(&self) -> usize {
         self.records.len()
     }
@@ -72,17 +70,14 @@ impl<N: Name> Patterns<N> {
         self.records.is_empty()
     }
 
-    /// The namespace of each watched pattern.
     pub fn namespaces(&self) -> impl Iterator<Item = &str> {
         self.records.iter().map(|(_, record)| record.pattern.namespace())
     }
 
-    /// Whether any connection watches this pattern.
     pub fn has(&self, text: &str) -> bool {
         self.by_text.contains_key(text)
     }
 
-    /// Adds a connection to the watchers of a pattern.
     pub fn join(&mut self, text: &str, slot: u32) {
         let index = match self.by_text.get(text) {
             Some(index) => *index,
@@ -97,7 +92,6 @@ impl<N: Name> Patterns<N> {
         self.records[index].watchers.push(slot);
     }
 
-    /// Removes a connection from the watchers of a pattern.
     pub fn leave(&mut self, text: &str, slot: u32) {
         let Some(index) = self.by_text.get(text).copied() else { return };
         let watchers = &mut self.records[index].watchers;
@@ -110,50 +104,50 @@ impl<N: Name> Patterns<N> {
         }
     }
 
-    fn matching(&self, service: &N) -> Vec<(u32, u32)> {
-        let matching = self.records.iter().filter(|(_, record)| record.pattern.matches(service));
+    fn matching(&self, name: &N) -> Vec<(u32, u32)> {
+        let matching = self.records.iter().filter(|(_, record)| record.pattern.matches(name));
         matching.map(|(index, record)| (index, record.watchers.len() as u32)).collect()
     }
 
     /// Starts the fan-out of an added or removed name. A fan-out of the same name that is already
     /// running continues with the new state.
-    pub fn announce(&mut self, service: N, change: NameChange) {
-        if let Some(fan) = self.fans.get_mut(&service) {
+    pub fn announce(&mut self, name: N, change: NameChange) {
+        if let Some(fan) = self.fan_outs.get_mut(&name) {
             fan.change = change;
             fan.again = true;
             return;
         }
-        let left = self.matching(&service);
+        let left = self.matching(&name);
         if !left.is_empty() {
-            self.fans.insert(service.clone(), NameFanOut { change, left, again: false });
-            self.fanning.push_back(service);
+            self.fan_outs.insert(name.clone(), NameFanOut { change, left, again: false });
+            self.fanning.push_back(name);
         }
     }
 
     /// The next connection slot to notify, with the name and its change.
     pub fn next_change(&mut self) -> Option<(u32, N, NameChange)> {
-        while let Some(service) = self.fanning.front().cloned() {
-            if let Some((slot, change)) = self.next_watcher(&service) {
-                return Some((slot, service, change));
+        while let Some(name) = self.fanning.front().cloned() {
+            if let Some((slot, change)) = self.next_watcher(&name) {
+                return Some((slot, name, change));
             }
-            let fan = self.fans.get_mut(&service).expect("one for each name in the list");
+            let fan = self.fan_outs.get_mut(&name).expect("one for each name in the list");
             if fan.again {
                 fan.again = false;
-                let left = self.matching(&service);
-                self.fans.get_mut(&service).expect("looked at above").left = left;
+                let left = self.matching(&name);
+                self.fan_outs.get_mut(&name).expect("looked at above").left = left;
                 continue;
             }
-            self.fans.remove(&service);
+            self.fan_outs.remove(&name);
             self.fanning.pop_front();
         }
         None
     }
 
     /// The next watcher in this round.
-    fn next_watcher(&mut self, service: &N) -> Option<(u32, NameChange)> {
-        let fan = self.fans.get_mut(service)?;
+    fn next_watcher(&mut self, name: &N) -> Option<(u32, NameChange)> {
+        let fan = self.fan_outs.get_mut(name)?;
         while let Some((index, below)) = fan.left.last_mut() {
-            let record = self.records.get(*index).filter(|record| record.pattern.matches(service));
+            let record = self.records.get(*index).filter(|record| record.pattern.matches(name));
             let watchers = record.map_or(&[][..], |record| &record.watchers);
             *below = (*below).min(watchers.len() as u32);
             if *below == 0 {
@@ -171,7 +165,6 @@ impl<N: Name> Patterns<N> {
         self.ready.push_back(slot);
     }
 
-    /// Takes the next connection out of this queue.
     pub fn next_ready(&mut self) -> Option<u32> {
         self.ready.pop_front()
     }

@@ -52,7 +52,7 @@ fn directory_reply(
     })
 }
 
-fn watching(bench: &mut Fixture, slot: u32) -> ConnKey {
+fn watcher(bench: &mut Fixture, slot: u32) -> ConnKey {
     let conn = bench.client(slot);
     assert!(matches!(
         requests(&request(bench, conn, "WATCH", true))[..],
@@ -135,13 +135,13 @@ fn a_batch_is_repeated_until_it_is_acknowledged() {
 #[test]
 fn added_and_deleted_names_are_pushed_once() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = watching(&mut bench, 1);
+    let conn = watcher(&mut bench, 1);
     let change = NameChange::Added;
     bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
     let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
     bench.owner_reply(CoreReply::NameChanged { service: other, change });
-    let told = bench.drain();
-    let [text] = &texts(&told)[..] else { panic!("{told:?}") };
+    let pushed = bench.drain();
+    let [text] = &texts(&pushed)[..] else { panic!("{pushed:?}") };
     assert!(text.contains("FUZZY_WATCH_RESOURCE_CHANGED"), "{text}");
     assert!(text.contains("order-3") && text.contains("ADD_SERVICE"), "{text}");
 
@@ -149,7 +149,7 @@ fn added_and_deleted_names_are_pushed_once() {
     bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
     let newer = bench.drain();
     assert!(texts(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
-    bench.ack(conn, pushes(&told)[0].0, true);
+    bench.ack(conn, pushes(&pushed)[0].0, true);
     assert_eq!(bench.pass(4_900), []);
     assert_eq!(bench.pass(200).len(), 1, "the ack was for the former one");
 }
@@ -170,8 +170,8 @@ fn pending_batch_reflects_later_changes() {
 #[test]
 fn cancel_and_disconnect_end_the_watch() {
     let mut bench = Fixture::new(Settings::default());
-    let first = watching(&mut bench, 1);
-    let second = watching(&mut bench, 2);
+    let first = watcher(&mut bench, 1);
+    let second = watcher(&mut bench, 2);
     let effects = request(&mut bench, first, "CANCEL_WATCH", false);
     let [CoreRequest::Unwatch { waiter, .. }] = requests(&effects)[..] else {
         panic!("{effects:?}")
@@ -201,7 +201,7 @@ fn cancel_before_the_reply_takes_effect() {
 #[test]
 fn congested_watcher_is_closed_at_the_backlog_limit() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = watching(&mut bench, 1);
+    let conn = watcher(&mut bench, 1);
     bench.handle(Message::Congested { conn, congested: true });
     let bound = crate::limits::FUZZY_DELIVERIES_PER_CONNECTION_MAX;
     for n in 0..bound {
@@ -217,7 +217,7 @@ fn congested_watcher_is_closed_at_the_backlog_limit() {
 #[test]
 fn pending_messages_are_sent_after_congestion() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = watching(&mut bench, 1);
+    let conn = watcher(&mut bench, 1);
     bench.handle(Message::Congested { conn, congested: true });
     bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
     assert_eq!(bench.drain(), []);

@@ -64,7 +64,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// The output of a congested connection was written: restarts the timeout of a push in flight.
     /// This happens once per push, so that repeated congestion cannot postpone a retry for ever.
-    pub(crate) fn written(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
+    pub(crate) fn on_output_written(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let (ack_ms, held_ms) =
             (M::ack_timeout_ms(&cx.env.settings), cx.env.settings.push_coalesce_ms);
         let subscription = &mut self.records[index];
@@ -111,7 +111,6 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    /// Schedules a push for later.
     pub(crate) fn delay(&mut self, cx: &mut Context, index: u32, delay_ms: u32, now_ms: u64) {
         let subscription = &mut self.records[index];
         subscription.stage = Stage::Delayed;
@@ -157,7 +156,7 @@ impl<M: PushModule> Subscriptions<M> {
         let (stage, held) = (subscription.stage, subscription.held);
         let overdue_ms = deadline + self.ack_grace_ms(index, now_ms);
         match stage {
-            // `written` starts the timeout again.
+            // `on_output_written` restarts the timeout.
             Stage::InFlight if self.is_unwritten(cx, index) => {}
             Stage::InFlight if held => self.on_hold_timeout(cx, index, now_ms),
             Stage::InFlight if overdue_ms > now_ms => {
@@ -201,7 +200,7 @@ impl<M: PushModule> Subscriptions<M> {
         let revision = if M::HAS_REVISIONS { subscription.revision } else { 0 };
         let (slot, number, conn_id_ms) = (subscription.conn, subscription.number, connection.id_ms);
         let topic = self.topics[subscription.topic].hash;
-        let note = EventData { kind: event, revision, unix_ms, conn_id_ms, slot, number };
-        cx.trace.record(topic, note);
+        let data = EventData { kind: event, revision, unix_ms, conn_id_ms, slot, number };
+        cx.trace.record(topic, data);
     }
 }

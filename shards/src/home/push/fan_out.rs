@@ -55,7 +55,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// Starts a round that pushes a topic's latest state to all its subscribers. If one is in
     /// progress, another follows.
     pub(crate) fn start_fan_out(&mut self, cx: &mut Context, topic: u32) {
-        self.measure(cx, topic);
+        self.update_pacing(cx, topic);
         let record = &mut self.topics[topic];
         if matches!(record.fan, FanOut::Running | FanOut::Again) {
             record.fan = FanOut::Again;
@@ -67,7 +67,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Decides whether the window paces a topic's latest state.
-    pub(crate) fn measure(&mut self, cx: &mut Context, topic: u32) {
+    pub(crate) fn update_pacing(&mut self, cx: &mut Context, topic: u32) {
         let bytes = M::payload_bytes(self, cx, topic);
         let paced = if bytes > cx.env.settings.push_window.large_bytes { bytes } else { 0 };
         self.topics[topic].paced_bytes = paced.try_into().unwrap_or(u32::MAX);
@@ -85,7 +85,7 @@ impl<M: PushModule> Subscriptions<M> {
             visits -= 1;
             match paced {
                 Paced::Topic(topic) => {
-                    if self.fan_slice(cx, topic, &mut left, &mut visits, turn) {
+                    if self.fan_out_slice(cx, topic, &mut left, &mut visits, turn) {
                         self.queue_topic(topic);
                     }
                 }
@@ -126,7 +126,7 @@ impl<M: PushModule> Subscriptions<M> {
         PushBudget { left, visits }
     }
 
-    /// [`Self::offer`] for a number taken from a queue, whose subscription may be gone.
+    /// [`Self::offer`] for an index taken from a queue, whose subscription may have been removed.
     fn offer_queued(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         let Some(subscription) = self.records.get_mut(index) else {
             return false;
@@ -135,10 +135,10 @@ impl<M: PushModule> Subscriptions<M> {
         self.offer(cx, index, turn)
     }
 
-    pub(crate) fn module_backlog(&self, enough: usize) -> usize {
+    pub(crate) fn module_backlog(&self, limit: usize) -> usize {
         let mut waiting = self.ready.len() + self.window.queued();
         for topic in self.fanning.iter().chain(self.window.topics()) {
-            if waiting > enough {
+            if waiting > limit {
                 break;
             }
             let Some(topic) = self.topics.get(*topic) else { continue };
@@ -156,7 +156,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// which was already visited or moves to an index still to come. So none is missed, and some
     /// are visited twice. New subscribers are appended; their response has just carried the latest
     /// state.
-    fn fan_slice(
+    fn fan_out_slice(
         &mut self,
         cx: &mut Context,
         index: u32,
@@ -237,7 +237,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Whether the client lacks the latest state, or must get a push of it whose time has come.
+    /// Whether the client lacks the latest state, or a mandatory push of it is due.
     pub(crate) fn is_behind(&self, index: u32) -> bool {
         let subscription = &self.records[index];
         let is_owed = subscription.owed && subscription.stage != Stage::Delayed;
@@ -285,7 +285,6 @@ impl<M: PushModule> Subscriptions<M> {
         true
     }
 
-    /// Charges a push to the window.
     fn charge(&mut self, cx: &mut Context, index: u32, bytes: usize, now_ms: u64) {
         let limits = cx.env.settings.push_window;
         let is_full = self.window.charge(index, bytes, now_ms, &limits);
@@ -302,7 +301,8 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// The client of a subscription has its payload; after `late_ms` if its charge has expired.
+    /// Records that a subscription's client has received its payload. `late_ms` is the latency to
+    /// record if its charge has expired.
     pub(crate) fn confirm(&mut self, cx: &mut Context, index: u32, late_ms: u64, now_ms: u64) {
         if self.is_paced(index) {
             let limits = cx.env.settings.push_window;
@@ -315,7 +315,7 @@ impl<M: PushModule> Subscriptions<M> {
         let mut index = M::list(connection).first;
         let congested_ms = (now_ms as u32).wrapping_sub(connection.congested_since);
         while index != END {
-            self.written(cx, index, now_ms);
+            self.on_output_written(cx, index, now_ms);
             if !M::IS_IN_PUSH {
                 self.confirm(cx, index, congested_ms.into(), now_ms);
             }
@@ -353,7 +353,7 @@ impl<M: PushModule> Subscriptions<M> {
             && visits > 0
             && let Some(topic) = self.fanning.pop_front()
         {
-            if self.fan_slice(cx, topic, &mut left, &mut visits, turn) {
+            if self.fan_out_slice(cx, topic, &mut left, &mut visits, turn) {
                 self.queue_topic(topic);
             }
         }
@@ -364,24 +364,24 @@ impl<M: PushModule> Subscriptions<M> {
 /// Adds an entry to a list of withheld ones. Removes outdated entries before the list is much
 /// longer than the number of records.
 pub(crate) fn push_withheld(
-    listed: &mut Vec<u32>,
+    list: &mut Vec<u32>,
     index: u32,
     records: usize,
     is_withheld: impl Fn(&u32) -> bool,
 ) {
-    listed.push(index);
-    if listed.len() > LISTED_MIN.max(LISTED_TIMES_MAX * records) {
-        listed.retain(is_withheld);
-        listed.sort_unstable();
-        listed.dedup();
+    list.push(index);
+    if list.len() > WITHHELD_LIST_MIN.max(WITHHELD_LIST_FACTOR_MAX * records) {
+        list.retain(is_withheld);
+        list.sort_unstable();
+        list.dedup();
     }
 }
 
 /// The lists of withheld entries may contain duplicates and removed entries, up to this multiple of
 /// the number of records.
-const LISTED_TIMES_MAX: usize = 2;
+const WITHHELD_LIST_FACTOR_MAX: usize = 2;
 /// Lists up to this length are not cleaned up.
-pub(crate) const LISTED_MIN: usize = 64;
+pub(crate) const WITHHELD_LIST_MIN: usize = 64;
 
 #[cfg(test)]
 mod tests;

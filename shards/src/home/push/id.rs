@@ -15,12 +15,9 @@ const LISTENER: u64 = 1 << (PUSH_INDEX_BITS - 1);
 const _: () = assert!((SUBSCRIPTIONS_PER_CORE_MAX as u64) < LISTENER, "half is for listeners");
 const _: () = assert!((LISTENERS_PER_CORE_MAX as u64) < LISTENER - 1, "the last is for others");
 
-/// What a push id refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The subscription with this number.
     Subscription(u32),
-    /// The listener with this number.
     Listener(u32),
     /// The connection itself: client detection, reset, fuzzy watch.
     Connection,

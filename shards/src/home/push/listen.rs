@@ -17,20 +17,20 @@ use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
 use crate::response::naming::{GrpcRejection, over_limit};
 
 impl Subscriptions<Configs> {
-    /// Checks the limits for further listeners. The limits on their number count configs that the
-    /// connection already listens to again, so a client may be rejected early, but never late.
-    pub(crate) fn may_listen(
+    /// Checks the limits before listeners are added. The count limits include configs that the
+    /// connection already listens to, so a client may be rejected early, but never late.
+    pub(crate) fn check_limits(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
         names: &[ConfigName<'_>],
     ) -> Result<(), GrpcRejection> {
-        let more = names.len();
+        let count_new = names.len();
         let links = cx.conns.get(conn).and_then(|connection| connection.links.as_ref());
         let count = links.map_or(0, |links| links.listeners.count as usize);
-        let over = count.saturating_add(more) > LISTENERS_PER_CONNECTION_MAX
-            || self.records.len() + more > LISTENERS_PER_CORE_MAX;
-        if over && more > 0 {
+        let is_exceeded = count.saturating_add(count_new) > LISTENERS_PER_CONNECTION_MAX
+            || self.records.len() + count_new > LISTENERS_PER_CORE_MAX;
+        if is_exceeded && count_new > 0 {
             cx.env.counters.configs.listeners_rejected += 1;
             return Err(over_limit("Too many config listeners on this connection."));
         }
@@ -39,7 +39,7 @@ impl Subscriptions<Configs> {
         let new = names
             .iter()
             .filter(|name| self.find(conn.slot, &ConfigKey::from_valid(**name)).is_none());
-        if !budget.can_add_watches(count, more)
+        if !budget.can_add_watches(count, count_new)
             && let added @ 1.. = new.clone().count()
         {
             budget.admit_watches(count, added)?;
@@ -73,8 +73,7 @@ impl Subscriptions<Configs> {
         self.mark_verified(index);
     }
 
-    /// Whether a connection listens to any config.
-    pub(crate) fn listens(&self, cx: &Context, conn: ConnKey) -> bool {
+    pub(crate) fn has_listeners(&self, cx: &Context, conn: ConnKey) -> bool {
         let links = cx.conns.get(conn).and_then(|connection| connection.links.as_ref());
         links.is_some_and(|links| links.listeners.count > 0)
     }
@@ -101,7 +100,6 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Removes the listener for one config.
     pub(crate) fn unlisten(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
         if let Some(index) = self.find(conn.slot, key)
             && let Some(connection) = cx.conns.get_mut(conn)
@@ -118,7 +116,7 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Adds or updates the record of a listener. Returns its number, and whether it is verified.
+    /// Adds or updates the record of a listener. Returns its index, and whether it is verified.
     pub(crate) fn register(
         &mut self,
         conn: ConnKey,

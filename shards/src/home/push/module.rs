@@ -14,7 +14,7 @@ use crate::settings::Settings;
 use crate::wheel::Timer;
 use nacre_proto::quirks::Quirks;
 
-/// The data that a push of a module makes its client receive.
+/// The data that a client receives because of a push.
 pub trait Payload: Sized {
     /// Whether the push contains the payload, so that its ack confirms it. Otherwise the client
     /// queries, and the payload is confirmed when the response has been written.
@@ -57,15 +57,14 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     /// Whether pushes contain the revision of their topic.
     const HAS_REVISIONS: bool;
 
-    /// The module's subscriptions of one connection.
     fn list(connection: &Connection) -> SubscriptionList;
     fn resource(key: &Self::Name) -> Resource<'_>;
     fn namespace(key: &Self::Name) -> &str;
     fn subscription_timer(index: u32) -> Timer;
 
-    /// Without an ack for this long, a push has failed, ms.
+    /// Ack timeout of a push, ms.
     fn ack_timeout_ms(settings: &Settings) -> u32;
-    /// Whether a newer state waits for the ack of the push before.
+    /// Whether a newer state waits for the ack of the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
 
     /// Whether the next push makes the client receive a payload that the window has yet to count.
@@ -73,8 +72,8 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
         true
     }
 
-    /// A push is about to be sent; the subscription is not updated yet. Returns whether another
-    /// push stays owed.
+    /// Called before a push is sent and the subscription is updated. Returns whether another push
+    /// must follow.
     fn before_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,

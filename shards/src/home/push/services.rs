@@ -30,8 +30,8 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 use nacre_proto::quirks::Quirks;
 use std::sync::Arc;
 
-/// Number of a subscription's interned filter.
-pub type FilterNumber = u32;
+/// Index of a subscription's interned filter.
+pub type FilterId = u32;
 
 /// The state of a service on this core.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Default for ServiceState {
 }
 
 impl PushModule for Services {
-    type Client = FilterNumber;
+    type Client = FilterId;
     type Filters = Interner<Filter>;
     type State = ServiceState;
     const HAS_REVISIONS: bool = true;
@@ -119,9 +119,9 @@ impl PushModule for Services {
         if !subscription.held {
             let sent = expand_deadline(subscription.deadline, now_ms)
                 .saturating_sub(u64::from(cx.env.settings.push_timeout_ms));
-            let took = now_ms.saturating_sub(sent);
-            cx.env.counters.push_ack_ms_sum += took;
-            cx.env.counters.push_ack_ms_max = cx.env.counters.push_ack_ms_max.max(took);
+            let latency_ms = now_ms.saturating_sub(sent);
+            cx.env.counters.push_ack_ms_sum += latency_ms;
+            cx.env.counters.push_ack_ms_max = cx.env.counters.push_ack_ms_max.max(latency_ms);
         }
         if subscription.owed {
             all.delay(cx, index, FIRST_PUSH_DELAY_MS, now_ms);
@@ -168,12 +168,12 @@ impl Subscriptions<Services> {
         service.state.view = Some(view.clone());
         service.revision = view.revision;
         cx.latency.changed(service.hash, service.revision);
-        self.measure(cx, index);
+        self.update_pacing(cx, index);
         match self.topics[index].fan {
             FanOut::Delayed => {}
             FanOut::Idle => match self.push_delay_ms(cx, index, turn.run_time_ms) {
                 None => self.start_fan_out(cx, index),
-                Some(delay) => self.delay_fan(cx, index, turn.run_time_ms + u64::from(delay)),
+                Some(delay) => self.delay_fan_out(cx, index, turn.run_time_ms + u64::from(delay)),
             },
             FanOut::Running | FanOut::Again => self.start_fan_out(cx, index),
         }
@@ -188,15 +188,15 @@ impl Subscriptions<Services> {
         now_ms: u64,
     ) -> Option<u32> {
         let since_ms = self.topics[service].state.since_ms;
-        let is_back = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_MS;
-        if cx.env.settings.push_delay_ms.is_some() || is_back || !cx.conns.is_storm(now_ms) {
+        let has_recovered = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_MS;
+        if cx.env.settings.push_delay_ms.is_some() || has_recovered || !cx.conns.is_storm(now_ms) {
             return cx.env.settings.push_delay_ms;
         }
         cx.env.counters.storm_delays += 1;
         Some(STORM_HOLD_MS)
     }
 
-    fn delay_fan(&mut self, cx: &mut Context, index: u32, deadline: u64) {
+    fn delay_fan_out(&mut self, cx: &mut Context, index: u32, deadline: u64) {
         let service = &mut self.topics[index];
         service.fan = FanOut::Delayed;
         service.state.timer = cx.env.wheel.insert(deadline, Timer::Service(index));

@@ -46,37 +46,35 @@ impl Subscriptions<Services> {
         let filter = self.filters.intern(filter.clone());
         let list = &mut connection.subscriptions;
         let index = self.add(conn.slot, list, service, filter);
-        // Has no timeout yet.
+        // There is no timeout yet, so `deadline` holds the request's stream.
         self.records[index].deadline = stream;
         Ok(())
     }
 
-    /// Removes a subscription, if there is one.
     pub(crate) fn unsubscribe(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
         service: &ServiceKey,
-        followers: &Watchers,
+        watchers: &Watchers,
         turn: &mut Turn<'_>,
     ) {
         if let Some(index) = self.find(conn.slot, service) {
-            self.remove_subscription(cx, index, followers, turn);
+            self.remove_subscription(cx, index, watchers, turn);
         }
     }
 
-    /// Removes all subscriptions of a connection.
     pub(crate) fn unsubscribe_all(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
-        followers: &Watchers,
+        watchers: &Watchers,
         turn: &mut Turn<'_>,
     ) {
         while let Some(connection) = cx.conns.get(conn)
             && connection.subscriptions.first != END
         {
-            self.remove_subscription(cx, connection.subscriptions.first, followers, turn);
+            self.remove_subscription(cx, connection.subscriptions.first, watchers, turn);
         }
     }
 
@@ -84,7 +82,7 @@ impl Subscriptions<Services> {
         &mut self,
         cx: &mut Context,
         index: u32,
-        followers: &Watchers,
+        watchers: &Watchers,
         turn: &mut Turn<'_>,
     ) {
         let (slot, service) = {
@@ -99,7 +97,7 @@ impl Subscriptions<Services> {
         let (filter, unused) = self.remove(index, &mut connection.subscriptions);
         self.filters.release(filter);
         if let Some(service) = unused
-            && !followers.is_watched(&service)
+            && !watchers.is_watched(&service)
             && cx.env.phase != Phase::Stopping
         {
             let owner = cx.env.map.owner(&service);

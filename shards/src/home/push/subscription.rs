@@ -33,7 +33,7 @@ pub struct Subscription<M: PushModule> {
     pub revision: u64,
     /// Slot of the connection.
     pub conn: u32,
-    /// Number of the topic.
+    /// Index of the topic.
     pub topic: u32,
     /// Index in the topic's list of subscribers.
     position: u32,
@@ -151,7 +151,7 @@ impl<M: PushModule> Subscriptions<M> {
         &mut self.ledger
     }
 
-    /// The number of single subscriptions and small topics that wait.
+    /// The number of queued individual subscriptions and small topics.
     pub fn queued(&self) -> usize {
         self.ready.len() + self.fanning.len()
     }
@@ -161,24 +161,22 @@ impl<M: PushModule> Subscriptions<M> {
         &mut self.records[index]
     }
 
-    /// Whether pushes can be sent now.
     pub fn has_work(&self) -> bool {
         !self.ready.is_empty() || !self.fanning.is_empty() || self.window.has_work()
     }
 
-    /// Drops everything that waits to be sent.
+    /// Drops all queued pushes.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
         self.fanning = VecDeque::new();
         self.window = Window::default();
     }
 
-    /// The number of a topic, if it has subscribers.
+    /// The index of a topic, if it has subscribers.
     pub fn topic(&self, key: &M::Name) -> Option<u32> {
         self.by_key.find(key, |at| self.topics[at].key == *key)
     }
 
-    /// The topic of a subscription.
     pub fn topic_of(&self, index: u32) -> &SubscribedTopic<M> {
         &self.topics[self.records[index].topic]
     }
@@ -191,13 +189,12 @@ impl<M: PushModule> Subscriptions<M> {
         carries_change.then(|| (self.topics[subscription.topic].hash, subscription.revision))
     }
 
-    /// The subscription of a connection to a topic.
     pub fn find(&self, slot: u32, key: &M::Name) -> Option<u32> {
         let pair = (slot, self.topic(key)?);
         self.pairs.find(&pair, |at| self.records[at].pair() == pair)
     }
 
-    fn topic_or_new(&mut self, key: &M::Name) -> u32 {
+    fn topic_or_insert(&mut self, key: &M::Name) -> u32 {
         if let Some(topic) = self.topic(key) {
             return topic;
         }
@@ -225,7 +222,7 @@ impl<M: PushModule> Subscriptions<M> {
         client: M::Client,
     ) -> u32 {
         self.ledger.add(M::namespace(key), Amount::watches(1));
-        let topic = self.topic_or_new(key);
+        let topic = self.topic_or_insert(key);
         let subscribers = &mut self.topics[topic].subscribers;
         let index = self.records.insert(Subscription {
             revision: 0,

@@ -9,15 +9,12 @@
 
 use crate::limits::{TRACE_RING_EVENTS, TRACE_RINGS};
 
-/// The kind of an event: what happened to a push or a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum TraceEvent {
     /// The response to a subscribe request carried this revision.
     Responded,
-    /// A push was sent.
     Sent,
-    /// The client acknowledged the push.
     Acknowledged,
     /// The client responded with an error.
     Rejected,
@@ -25,7 +22,6 @@ pub enum TraceEvent {
     TimedOut,
 }
 
-/// One event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Event {
     /// Hash of the service or config.
@@ -101,9 +97,9 @@ impl Default for Trace {
 
 impl Trace {
     /// Records an event: writes some forty bytes, in about 5 ns.
-    pub fn record(&mut self, topic: u64, note: EventData) {
-        let number = note.number << KIND_BITS | note.kind as u32;
-        let EventData { revision, unix_ms, conn_id_ms, slot, .. } = note;
+    pub fn record(&mut self, topic: u64, data: EventData) {
+        let number = data.number << KIND_BITS | data.kind as u32;
+        let EventData { revision, unix_ms, conn_id_ms, slot, .. } = data;
         let event = Event { topic, revision, unix_ms, conn_id_ms, slot, number };
         let ring = &mut self.rings[ring_of(topic)];
         if ring.events.len() < TRACE_RING_EVENTS {
@@ -143,9 +139,9 @@ fn ring_of(topic: u64) -> usize {
 mod tests {
     use super::*;
 
-    fn note(happened: TraceEvent, number: u32) -> EventData {
+    fn note(kind: TraceEvent, number: u32) -> EventData {
         let unix_ms = 1_700_000_000_000 + u64::from(number);
-        EventData { kind: happened, revision: 7, unix_ms, conn_id_ms: 42, slot: 3, number }
+        EventData { kind, revision: 7, unix_ms, conn_id_ms: 42, slot: 3, number }
     }
 
     #[test]
@@ -158,8 +154,8 @@ mod tests {
             TraceEvent::Rejected,
             TraceEvent::TimedOut,
         ];
-        for (number, happened) in (0..).zip(all) {
-            trace.record(9, note(happened, number));
+        for (number, kind) in (0..).zip(all) {
+            trace.record(9, note(kind, number));
         }
         let found: Vec<_> = trace.events(9).map(|e| (e.number(), e.kind())).collect();
         assert_eq!(found, (0..).zip(all).collect::<Vec<_>>());
@@ -173,14 +169,14 @@ mod tests {
         let mut trace = Trace::default();
         assert_eq!(trace.bytes(), 0, "a core nobody subscribes at pays nothing");
         trace.record(1, note(TraceEvent::Sent, 1));
-        let loud = TRACE_RING_EVENTS as u32 * 3 + 5;
-        for number in 0..loud {
+        let count = TRACE_RING_EVENTS as u32 * 3 + 5;
+        for number in 0..count {
             trace.record(2, note(TraceEvent::Sent, number));
         }
         assert_eq!(trace.events(1).count(), 1);
         let left: Vec<u32> = trace.events(2).map(Event::number).collect();
-        assert_eq!(left, (loud - TRACE_RING_EVENTS as u32..loud).collect::<Vec<_>>());
-        assert_eq!(trace.overwritten(2), u64::from(loud) - TRACE_RING_EVENTS as u64);
+        assert_eq!(left, (count - TRACE_RING_EVENTS as u32..count).collect::<Vec<_>>());
+        assert_eq!(trace.overwritten(2), u64::from(count) - TRACE_RING_EVENTS as u64);
         assert_eq!((trace.overwritten(1), trace.lost), (0, trace.overwritten(2)));
         for topic in 0..4 * TRACE_RINGS as u64 {
             for number in 0..TRACE_RING_EVENTS as u32 {

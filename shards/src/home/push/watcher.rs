@@ -20,13 +20,12 @@ use std::sync::Arc;
 /// How long a service without waiting calls is kept, ms.
 const IDLE_MS: u64 = 10_000;
 
-/// A service that calls wait for.
 #[derive(Debug)]
 struct WatchedService {
     key: ServiceKey,
     /// The latest state; `None` until the owner's first reply.
     view: Option<Arc<View>>,
-    /// Tickets, and the revisions that their callers know.
+    /// The ticket of each waiting call, and the latest revision that its caller has.
     waiting: Vec<(u32, u64)>,
     /// Tick of its valid entry in the timer wheel.
     timer: Tick,
@@ -51,17 +50,16 @@ impl Watchers {
         }
     }
 
-    /// The number of a watched service.
     fn find(&self, key: &ServiceKey) -> Option<u32> {
         self.by_key.find(key, |at| self.services[at].key == *key)
     }
 
-    /// Whether the owner core must go on reporting this service.
+    /// Whether the owner core must keep reporting this service.
     pub fn is_watched(&self, key: &ServiceKey) -> bool {
         self.find(key).is_some()
     }
 
-    /// Removes a waiting call. Returns the number of its service.
+    /// Removes a waiting call. Returns the index of its service.
     fn remove(&mut self, ticket: u32) -> Option<u32> {
         let index = self.by_ticket.remove(&ticket)?;
         self.services[index].waiting.retain(|(waiting, _)| *waiting != ticket);

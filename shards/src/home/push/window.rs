@@ -19,12 +19,10 @@ const LATENCY_FACTOR_MAX: u64 = 10;
 /// The latency estimate is forgotten after this many milliseconds without a confirmation.
 const LATENCY_TTL_MS: u64 = 30_000;
 
-/// Work that waits for the window. The numbers may be outdated, which is harmless.
+/// Work that waits for the window. The indexes may be stale, which is harmless.
 #[derive(Debug, Clone, Copy)]
 pub enum Paced {
-    /// A topic's fan-out.
     Topic(u32),
-    /// A single subscription.
     Subscription(u32),
 }
 
@@ -72,12 +70,10 @@ impl Window {
         self.subscriptions.pop_front().map(Paced::Subscription)
     }
 
-    /// The topics that wait.
     pub fn topics(&self) -> impl Iterator<Item = &u32> {
         self.topics.iter()
     }
 
-    /// The number of topics and single subscriptions that wait.
     pub fn queued(&self) -> usize {
         self.topics.len() + self.subscriptions.len()
     }

@@ -1,4 +1,4 @@
-//! The checks of the naming module's requests, as tables.
+//! Table tests of the validation of naming requests.
 
 use super::instance::{InstanceOp, check_batch as batch, check_ephemeral as instance};
 use super::naming_fuzzy_watch::{FuzzyOp, check as fuzzy};
@@ -25,11 +25,11 @@ use serde_json::Value;
 
 const NOW: Now = Now { tick_ms: 0, unix_ms: 1_795_264_929_711 };
 
-fn on() -> NamingSettings {
+fn checked_rules() -> NamingSettings {
     NamingSettings::default()
 }
 
-fn off() -> NamingSettings {
+fn unchecked_rules() -> NamingSettings {
     NamingSettings { param_check: false, ..NamingSettings::default() }
 }
 
@@ -65,7 +65,7 @@ fn json(body: &Body) -> Value {
 
 #[test]
 fn a_registration_becomes_a_publication() {
-    let op = instance(&register(address()), &on(), NOW, &mut ids()).unwrap();
+    let op = instance(&register(address()), &checked_rules(), NOW, &mut ids()).unwrap();
     let InstanceOp::Register { service, publication } = op else { panic!("{op:?}") };
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     let [host] = publication.hosts() else { panic!("expected one") };
@@ -81,7 +81,7 @@ fn missing_names_have_defaults() {
             group_name: blank.map(Into::into),
             ..register(address())
         };
-        let op = instance(&request, &on(), NOW, &mut ids()).unwrap();
+        let op = instance(&request, &checked_rules(), NOW, &mut ids()).unwrap();
         let InstanceOp::Register { service, .. } = op else { panic!("{op:?}") };
         assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     }
@@ -91,14 +91,14 @@ fn missing_names_have_defaults() {
 #[test]
 fn parameter_errors_are_typed_and_match_nacos_exactly() {
     let request = InstanceRequest { service_name: Some("bad name".into()), ..register(address()) };
-    let body = rejected(&request, &on()).body(Kind::Instance);
+    let body = rejected(&request, &checked_rules()).body(Kind::Instance);
     assert_eq!(body.kind, "InstanceResponse");
     let expected = concat!(
         r#"{"resultCode":500,"errorCode":400,"message":"Param check invalid:Param 'serviceName' "#,
         r#"is illegal, illegal characters should not appear in the param.","success":false}"#
     );
     assert_eq!(json(&body), serde_json::from_str::<Value>(expected).unwrap());
-    assert!(instance(&request, &off(), NOW, &mut ids()).is_ok());
+    assert!(instance(&request, &unchecked_rules(), NOW, &mut ids()).is_ok());
 
     let long: &'static str = "v".repeat(1_024).leak();
     let table: &[(Instance<'static>, &str)] = &[
@@ -120,35 +120,38 @@ fn parameter_errors_are_typed_and_match_nacos_exactly() {
         ),
     ];
     for (instance, reason) in table {
-        let refusal = rejected(&register(instance.clone()), &on());
-        assert_eq!(refusal.message, format!("Param check invalid:{reason}"));
-        assert!(refusal.typed);
+        let rejection = rejected(&register(instance.clone()), &checked_rules());
+        assert_eq!(rejection.message, format!("Param check invalid:{reason}"));
+        assert!(rejection.typed);
     }
 }
 
 #[test]
 fn registration_checks_heartbeat_times_and_cluster_name() {
-    let beats = concat!(
+    let heartbeats = concat!(
         "Instance 'heart beat interval' must less than 'heart beat timeout' ",
         "and 'ip delete timeout'."
     );
     let cluster =
         "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: a_b)";
     let table: &[(Instance<'static>, Option<&str>)] = &[
-        (metadata(&[("preserved.heart.beat.interval", "15001")]), Some(beats)),
+        (metadata(&[("preserved.heart.beat.interval", "15001")]), Some(heartbeats)),
         (metadata(&[("preserved.heart.beat.interval", "15000")]), None),
-        (metadata(&[("preserved.heart.beat.timeout", "4999")]), Some(beats)),
-        (metadata(&[("preserved.ip.delete.timeout", "4999")]), Some(beats)),
+        (metadata(&[("preserved.heart.beat.timeout", "4999")]), Some(heartbeats)),
+        (metadata(&[("preserved.ip.delete.timeout", "4999")]), Some(heartbeats)),
         (metadata(&[("preserved.ip.delete.timeout", "4.9")]), None),
         (Instance { cluster_name: Some("a_b".into()), ..address() }, Some(cluster)),
         (Instance { cluster_name: Some("a-b".into()), ..address() }, None),
     ];
     for (instance, message) in table {
-        for rules in [on(), off()] {
+        for rules in [checked_rules(), unchecked_rules()] {
             let request = register(instance.clone());
-            let refusal = super::instance::check_ephemeral(&request, &rules, NOW, &mut ids()).err();
-            assert_eq!(refusal.as_ref().map(|refusal| &*refusal.message), *message);
-            assert!(refusal.is_none_or(|refusal| refusal.typed && refusal.error_code == 400));
+            let rejection =
+                super::instance::check_ephemeral(&request, &rules, NOW, &mut ids()).err();
+            assert_eq!(rejection.as_ref().map(|rejection| &*rejection.message), *message);
+            assert!(
+                rejection.is_none_or(|rejection| rejection.typed && rejection.error_code == 400)
+            );
         }
         let batched = BatchInstanceRequest {
             service_name: Some("orders".into()),
@@ -156,7 +159,7 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
             instances: Some(vec![instance.clone()]),
             ..BatchInstanceRequest::default()
         };
-        assert!(batch(&batched, &on(), NOW, &mut ids()).is_ok(), "a batch skips them");
+        assert!(batch(&batched, &checked_rules(), NOW, &mut ids()).is_ok(), "a batch skips them");
     }
 }
 
@@ -169,7 +172,7 @@ fn other_operations_are_unsupported() {
     ] {
         let request =
             InstanceRequest { operation: operation.map(Into::into), ..register(address()) };
-        let body = rejected(&request, &on()).body(Kind::Instance);
+        let body = rejected(&request, &checked_rules()).body(Kind::Instance);
         assert_eq!(body.kind, "ErrorResponse");
         let json = json(&body);
         assert_eq!(json["message"], format!("Unsupported request type {text}"));
@@ -180,55 +183,59 @@ fn other_operations_are_unsupported() {
         operation: Some("registerInstance".into()),
         ..BatchInstanceRequest::default()
     };
-    let refusal = batch(&batched, &on(), NOW, &mut ids()).unwrap_err();
-    assert_eq!(refusal.message, "Unsupported request type registerInstance");
+    let rejection = batch(&batched, &checked_rules(), NOW, &mut ids()).unwrap_err();
+    assert_eq!(rejection.message, "Unsupported request type registerInstance");
 }
 
 #[test]
 fn missing_required_fields_are_rejected() {
     let blank = "Param 'serviceName' is illegal, serviceName is blank";
     let request = InstanceRequest { service_name: Some(" ".into()), ..register(address()) };
-    assert_eq!(rejected(&request, &on()).message, blank);
+    assert_eq!(rejected(&request, &checked_rules()).message, blank);
     let request = InstanceRequest { instance: None, ..register(address()) };
-    assert_eq!(rejected(&request, &on()).message, "Param 'instance' is illegal, instance is null");
+    assert_eq!(
+        rejected(&request, &checked_rules()).message,
+        "Param 'instance' is illegal, instance is null"
+    );
     // A deregistration needs no instance, and ignores one.
     let request =
         InstanceRequest { operation: Some("deregisterInstance".into()), ..request.clone() };
     assert!(matches!(
-        instance(&request, &on(), NOW, &mut ids()),
+        instance(&request, &checked_rules(), NOW, &mut ids()),
         Ok(InstanceOp::Deregister { service }) if service.service() == "orders"
     ));
     let bad = Instance { cluster_name: Some("a_b".into()), ..address() };
     let request = InstanceRequest { instance: Some(bad), ..request };
-    assert!(instance(&request, &on(), NOW, &mut ids()).is_ok());
+    assert!(instance(&request, &checked_rules(), NOW, &mut ids()).is_ok());
 
     let subscription = SubscribeServiceRequest::default();
-    assert_eq!(subscribe(&subscription, &on()).unwrap_err().message, blank);
+    assert_eq!(subscribe(&subscription, &checked_rules()).unwrap_err().message, blank);
     let batched = BatchInstanceRequest {
         service_name: Some("s".into()),
         operation: Some("batchRegisterInstance".into()),
         ..BatchInstanceRequest::default()
     };
-    let refusal = batch(&batched, &on(), NOW, &mut ids()).unwrap_err();
-    assert_eq!(refusal.message, "Param 'instances' is illegal, instances is null");
+    let rejection = batch(&batched, &checked_rules(), NOW, &mut ids()).unwrap_err();
+    assert_eq!(rejection.message, "Param 'instances' is illegal, instances is null");
 }
 
 #[test]
 fn a_batch_is_checked_one_by_one_and_may_be_empty() {
-    let of = |instances| BatchInstanceRequest {
+    let request = |instances| BatchInstanceRequest {
         service_name: Some("orders".into()),
         operation: Some("batchRegisterInstance".into()),
         instances: Some(instances),
         ..BatchInstanceRequest::default()
     };
     let (service, publication) =
-        batch(&of(vec![address(), address()]), &on(), NOW, &mut ids()).unwrap();
+        batch(&request(vec![address(), address()]), &checked_rules(), NOW, &mut ids()).unwrap();
     assert_eq!((service.service(), publication.hosts().len()), ("orders", 2));
-    let (_, publication) = batch(&of(vec![]), &on(), NOW, &mut ids()).unwrap();
+    let (_, publication) = batch(&request(vec![]), &checked_rules(), NOW, &mut ids()).unwrap();
     assert!(publication.hosts().is_empty());
     let grouped = Instance { service_name: Some("g@@orders".into()), ..address() };
-    let refusal = batch(&of(vec![address(), grouped]), &on(), NOW, &mut ids()).unwrap_err();
-    assert!(refusal.message.contains("'serviceName'"));
+    let rejection =
+        batch(&request(vec![address(), grouped]), &checked_rules(), NOW, &mut ids()).unwrap_err();
+    assert!(rejection.message.contains("'serviceName'"));
 }
 
 #[test]
@@ -238,7 +245,7 @@ fn queries_and_subscriptions_carry_their_filter() {
         healthy_only: true,
         ..ServiceQueryRequest::default()
     };
-    let (service, filter) = query(&request, &on()).unwrap();
+    let (service, filter) = query(&request, &checked_rules()).unwrap();
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@s");
     let expected = Filter { clusters: Some("".into()), healthy_only: true };
     assert_eq!(filter, expected, "null is answered as empty");
@@ -250,13 +257,13 @@ fn queries_and_subscriptions_carry_their_filter() {
             subscribe: true,
             ..SubscribeServiceRequest::default()
         };
-        let (_, filter, on_or_off) = subscribe(&request, &on()).unwrap();
+        let (_, filter, on_or_off) = subscribe(&request, &checked_rules()).unwrap();
         assert_eq!((filter.clusters.as_deref(), on_or_off), (clusters, true));
     }
     let request = ServiceQueryRequest { cluster: Some("a b".into()), ..request };
-    assert!(query(&request, &on()).unwrap_err().message.contains("'cluster'"));
+    assert!(query(&request, &checked_rules()).unwrap_err().message.contains("'cluster'"));
     let request = ServiceQueryRequest { cluster: None, udp_port: -1, ..request };
-    assert!(query(&request, &on()).unwrap_err().message.contains("'port'"));
+    assert!(query(&request, &checked_rules()).unwrap_err().message.contains("'port'"));
 }
 
 #[test]
@@ -273,7 +280,7 @@ fn list_request_defaults_namespace_and_group() {
         page_no: 2,
         page_size: 10,
     };
-    assert_eq!(list(&request, &on()).unwrap(), expected);
+    assert_eq!(list(&request, &checked_rules()).unwrap(), expected);
 }
 
 #[test]
@@ -286,31 +293,30 @@ fn fuzzy_watches_are_parsed_or_rejected() {
         ..FuzzyWatchRequest::default()
     };
     let FuzzyOp::Watch { namespace, watch } =
-        fuzzy(&request(Some("WATCH"), "n>>g>>s*"), &on()).unwrap()
+        fuzzy(&request(Some("WATCH"), "n>>g>>s*"), &checked_rules()).unwrap()
     else {
         panic!("expected a watch")
     };
     assert_eq!((&*namespace, &*watch.pattern, watch.initializing), ("n", "n>>g>>s*", true));
     assert_eq!(watch.known, ["n@@g@@s".into()]);
-    let cancel = fuzzy(&request(Some("CANCEL_WATCH"), "n>>g>>s*"), &on()).unwrap();
+    let cancel = fuzzy(&request(Some("CANCEL_WATCH"), "n>>g>>s*"), &checked_rules()).unwrap();
     let expected = FuzzyOp::Cancel { namespace: "n".into(), pattern: "n>>g>>s*".into() };
     assert_eq!(cancel, expected);
 
-    let refusal = fuzzy(&request(Some("LOOK"), "n>>g>>s"), &on()).unwrap_err();
-    assert_eq!(refusal.message, "Unsupported request type LOOK");
-    assert_eq!(refusal.body(Kind::NamingFuzzyWatch).kind, "ErrorResponse");
-    let refusal = fuzzy(&request(Some("WATCH"), "n>>g"), &on()).unwrap_err();
-    assert_eq!((refusal.typed, refusal.error_code), (true, 400));
-    let refusal = fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &on()).unwrap_err();
-    assert!(refusal.message.contains("'namespaceId/tenant'"));
-    assert!(fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &off()).is_ok());
+    let rejection = fuzzy(&request(Some("LOOK"), "n>>g>>s"), &checked_rules()).unwrap_err();
+    assert_eq!(rejection.message, "Unsupported request type LOOK");
+    assert_eq!(rejection.body(Kind::NamingFuzzyWatch).kind, "ErrorResponse");
+    let rejection = fuzzy(&request(Some("WATCH"), "n>>g"), &checked_rules()).unwrap_err();
+    assert_eq!((rejection.typed, rejection.error_code), (true, 400));
+    let rejection = fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &checked_rules()).unwrap_err();
+    assert!(rejection.message.contains("'namespaceId/tenant'"));
+    assert!(fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &unchecked_rules()).is_ok());
     let long: &'static str = format!("n>>g>>{}", "s".repeat(FUZZY_PATTERN_BYTES_MAX)).leak();
-    assert!(fuzzy(&request(Some("WATCH"), long), &off()).is_err());
+    assert!(fuzzy(&request(Some("WATCH"), long), &unchecked_rules()).is_err());
 }
 
-/// With the parameter check off, what is stored still has limits, and nothing panics.
 #[test]
-fn without_the_check_lengths_still_have_bounds() {
+fn lengths_are_bounded_without_param_check() {
     let long: &'static str = "é".repeat(FIELD_BYTES_MAX).leak();
     let fits: &'static str = "x".repeat(FIELD_BYTES_MAX).leak();
     for (text, legal) in [(fits, true), (long, false)] {
@@ -323,7 +329,7 @@ fn without_the_check_lengths_still_have_bounds() {
             register(Instance { cluster_name: part(), ..address() }),
         ];
         for request in requests {
-            let done = instance(&request, &off(), NOW, &mut ids());
+            let done = instance(&request, &unchecked_rules(), NOW, &mut ids());
             // The cluster's characters are checked in any case.
             assert_eq!(done.is_ok(), legal, "{:?}", done.err());
         }
@@ -334,9 +340,9 @@ fn without_the_check_lengths_still_have_bounds() {
         clusters: Some(huge.into()),
         ..SubscribeServiceRequest::default()
     };
-    assert!(subscribe(&request, &on()).is_err());
+    assert!(subscribe(&request, &checked_rules()).is_err());
     let request = register(Instance { port: i64::MAX, ..address() });
-    assert!(instance(&request, &off(), NOW, &mut ids()).is_err());
+    assert!(instance(&request, &unchecked_rules(), NOW, &mut ids()).is_err());
 }
 
 mod properties {
@@ -421,7 +427,7 @@ mod properties {
                 prop_assert_eq!(host["metadata"][key].as_str(), Some(value));
             }
             if instance.weight.is_finite() {
-                // serde_json reads the last digit loosely.
+                // serde_json may round the last digit.
                 let shown = host["weight"].as_f64().unwrap();
                 prop_assert!((shown - instance.weight).abs() <= instance.weight.abs() * 1e-14);
             }

@@ -42,17 +42,18 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             }
             return Ok(Some(response::config::changed([].iter())));
         }
-        home.listeners.notifications_mut().may_listen(&mut home.cx, waiter.conn, &names)?;
+        home.listeners.notifications_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
             let slot = home.cx.env.config_tables.slot(name.slot());
             let entry = slot.get(name);
-            let seen = entry.and_then(|entry| match entry.grays.is_empty() {
+            let served = entry.and_then(|entry| match entry.grays.is_empty() {
                 true => entry.formal.as_ref(),
                 false => entry.variant_for(home.cx.conns.client_labels(waiter, tag).labels()),
             });
             let client_md5 = context.md5.as_deref().unwrap_or("");
-            let is_current = seen.map_or(client_md5.is_empty(), |seen| seen.md5.eq_hex(client_md5));
+            let is_current =
+                served.map_or(client_md5.is_empty(), |served| served.md5.eq_hex(client_md5));
             let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(slot);

@@ -2,7 +2,7 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::{text, watched};
-use crate::auth::resource::{Action, Kind, Resource};
+use crate::auth::resource::{Action, Resource, ResourceKind};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::validate;
@@ -10,7 +10,7 @@ use nacre_proto::config::ConfigFuzzyWatchRequest;
 
 impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        Some((Action::Read, watched(text(&self.group_key_pattern), Kind::Config)))
+        Some((Action::Read, watched(text(&self.group_key_pattern), ResourceKind::Config)))
     }
 
     fn creates_subscription(&self) -> bool {
@@ -19,6 +19,6 @@ impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let op = validate::config::fuzzy(self, &home.cx.env.settings.config)?;
-        home.scans.config_fuzzy(&mut home.cx, call.waiter, op, &mut home.config_watches, turn)
+        home.scans.handle_fuzzy_op(&mut home.cx, call.waiter, op, &mut home.config_watches, turn)
     }
 }

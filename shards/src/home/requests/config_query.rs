@@ -24,7 +24,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let waiter = call.waiter;
         let op = validate::config::query(self, &home.cx.env.settings.config)?;
         home.cx.env.counters.configs.queries += 1;
-        let listens = home.listeners.notifications().listens(&home.cx, waiter.conn);
+        let listens = home.listeners.notifications().has_listeners(&home.cx, waiter.conn);
         let slot = home.cx.env.config_tables.slot(op.name.slot());
         let Some(entry) = slot.get(op.name) else {
             drop(slot);

@@ -43,7 +43,8 @@ impl UnaryRequest for InstanceRequest<'_> {
             InstanceOp::Deregister { service } => {
                 let owner = home.owner_with_capacity(&service, turn)?;
                 let published = home.cx.conns.links(waiter).map(|links| &mut links.published);
-                let request = match (published.filter(|of| of.contains(&service)), address(self)) {
+                let request = match (published.filter(|set| set.contains(&service)), address(self))
+                {
                     (Some(published), _) => {
                         published.remove(&service);
                         CoreRequest::Withdraw { waiter, service }
@@ -74,7 +75,6 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
     }
 }
 
-/// The IP address and port of the request's instance.
 fn address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32)>> {
     let instance = request.instance.as_ref()?;
     Some(Box::new((instance.ip.as_deref()?.into(), i32::try_from(instance.port).ok()?)))
@@ -112,7 +112,7 @@ fn publish(
     }
     published.insert(&service, &home.hasher);
     let profile = connection.profile;
-    let slow = home.cx.conns.profiles().get(profile).redoes_slowly().then(|| service.clone());
+    let slow = home.cx.conns.profiles().get(profile).has_slow_redo().then(|| service.clone());
     home.cx.env.queues.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
     if let Some(service) = slow {
         let request =
@@ -122,7 +122,6 @@ fn publish(
     Ok(None)
 }
 
-/// The operation of an `InstanceRequest`.
 #[derive(Debug, PartialEq)]
 pub enum InstanceOp {
     Register { service: ServiceKey, publication: Box<Publication> },
@@ -144,7 +143,7 @@ pub fn check_ephemeral(
         Some("registerInstance") => {
             let instance = instance.ok_or_else(|| missing("instance"))?;
             check_fields(instance)?;
-            check_legal(instance)?;
+            check_registration(instance)?;
             let host = Host::new(instance, &service, ids, now);
             let publication = Box::new(Publication::One(host));
             Ok(InstanceOp::Register { service, publication })
@@ -221,7 +220,7 @@ pub fn check_batch(
 }
 
 /// Checks of a single registration. Nacos does not apply them to batches.
-fn check_legal(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
+fn check_registration(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let cluster = instance.cluster_name.as_deref().unwrap_or("");
     check::registration(HeartbeatTimes::from_metadata(&instance.metadata), cluster)
         .map_err(|error| GrpcRejection::typed(error.to_string()))

@@ -2,7 +2,7 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::{text, watched};
-use crate::auth::resource::{Action, Kind, Resource};
+use crate::auth::resource::{Action, Resource, ResourceKind};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::limits::FUZZY_PATTERN_BYTES_MAX;
@@ -24,7 +24,7 @@ pub(super) enum FuzzyOp {
 
 impl UnaryRequest for FuzzyWatchRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        Some((Action::Read, watched(text(&self.group_key_pattern), Kind::Naming)))
+        Some((Action::Read, watched(text(&self.group_key_pattern), ResourceKind::Naming)))
     }
 
     fn creates_subscription(&self) -> bool {

@@ -3,17 +3,16 @@
 use super::config_batch_listen::retain;
 use super::permission;
 use crate::auth::request::watched;
-use crate::auth::resource::{Action, Kind, Resource};
+use crate::auth::resource::{Action, Resource, ResourceKind};
 use nacre_proto::request::Kind as Type;
 use nacre_proto::request::Request;
 
-/// The permission that a request of this type needs; `None` if it needs none.
-fn needed(kind: Type, body: &str) -> Option<(Action, String)> {
+fn required_permission(kind: Type, body: &str) -> Option<(Action, String)> {
     let request = Request::parse(kind, body.as_bytes()).unwrap().unwrap();
-    permission(&request).map(|(action, resource)| (action, shown(resource)))
+    permission(&request).map(|(action, resource)| (action, describe(resource)))
 }
 
-fn shown(resource: Resource<'_>) -> String {
+fn describe(resource: Resource<'_>) -> String {
     match resource {
         Resource::Item { namespace, group, kind, name } => {
             format!("{namespace}:{group}:{kind:?}/{name}")
@@ -50,7 +49,7 @@ fn every_request_type_has_the_expected_permission() {
         (Type::ConfigBatchListen, LISTEN, read("n:g:Config/d")),
         (Type::ConfigFuzzyWatch, WATCH, read("n:g:Config/")),
     ] {
-        assert_eq!(needed(kind, body), expected, "{kind:?}");
+        assert_eq!(required_permission(kind, body), expected, "{kind:?}");
         rows += 1;
     }
     assert_eq!(rows, Type::ALL.iter().filter(|kind| kind.has_request()).count());
@@ -65,26 +64,26 @@ fn watch_permission_covers_everything_the_pattern_matches() {
         ("n", "n::Naming/"),
         ("", "::Naming/"),
     ] {
-        assert_eq!(shown(watched(pattern, Kind::Naming)), expected, "{pattern}");
+        assert_eq!(describe(watched(pattern, ResourceKind::Naming)), expected, "{pattern}");
     }
 }
 
 #[test]
 fn batch_listen_drops_unauthorized_configs() {
     let mut request = Request::parse(Type::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
-    let of = |wanted: &'static str| {
+    let in_namespace = |expected: &'static str| {
         move |resource: &Resource<'_>| {
             let Resource::Item { namespace, .. } = resource else { return false };
-            *namespace == wanted
+            *namespace == expected
         }
     };
-    assert!(retain(&mut request, of("m")));
+    assert!(retain(&mut request, in_namespace("m")));
     let Request::ConfigBatchListen(listen) = &request else {
         panic!("the request type must not change")
     };
     let left = listen.contexts.as_ref().unwrap();
     assert_eq!((left.len(), left[0].data_id.as_deref()), (1, Some("e")));
-    assert!(!retain(&mut request, of("n")), "no context is left");
+    assert!(!retain(&mut request, in_namespace("n")), "no context is left");
     let empty = br#"{"configListenContexts":[]}"#;
     let mut request = Request::parse(Type::ConfigBatchListen, empty).unwrap().unwrap();
     assert!(retain(&mut request, |_| false), "an empty listen is not refused");

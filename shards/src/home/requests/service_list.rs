@@ -48,7 +48,7 @@ pub fn check(
     })
 }
 
-/// Encodes the result of that call.
+/// Encodes the directory core's result.
 pub fn response(result: CallResult) -> Body {
     match result {
         CallResult::Services { count, services } => {

@@ -82,7 +82,7 @@ pub struct ConnectionRow {
     /// Unix milliseconds, like the next one.
     pub created_ms: u64,
     pub active_ms: u64,
-    /// It leaves more unread than the limit.
+    /// Its unread output exceeds the limit.
     pub congested: bool,
 }
 
@@ -116,7 +116,6 @@ pub struct AddressRow {
     pub active_ms: u64,
 }
 
-/// What the client of an [`AddressRow`] does.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Role {
     Publishes { cluster: Box<str> },

@@ -11,8 +11,8 @@ const PORT: &str = "preserved.health.grpc.port";
 const SERVICE: &str = "preserved.health.grpc.service";
 const TLS: &str = "preserved.health.grpc.tls";
 
-/// The metadata keys of instances that were imported from Kubernetes: because of the settings, and
-/// because of a `ServiceDiscovery`.
+/// The metadata keys that mark instances imported from Kubernetes: by the settings, and by a
+/// `ServiceDiscovery`.
 pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
 /// Whether an instance opts in to gRPC checks. Stored apart from the metadata, since every
@@ -33,7 +33,6 @@ impl CheckOptIn {
     }
 }
 
-/// The result of an instance's checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckStatus {
     Healthy,
@@ -51,7 +50,6 @@ impl Host {
         }
     }
 
-    /// Whether it opts in to health checks over gRPC.
     pub fn opts_in_to_checks(&self) -> bool {
         self.opt_in != CheckOptIn::No
     }
@@ -72,7 +70,7 @@ impl Host {
         Some((port.unwrap_or(self.port()), service.into()))
     }
 
-    /// True if that changed it.
+    /// Returns true if the status changed.
     fn set_status(&mut self, status: CheckStatus) -> bool {
         let hidden =
             if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
@@ -82,7 +80,6 @@ impl Host {
 }
 
 impl Publication {
-    /// The instances that are not hidden.
     pub fn visible(&self) -> impl Iterator<Item = &Host> {
         self.hosts().iter().filter(|host| !host.is_hidden())
     }
@@ -124,16 +121,16 @@ mod tests {
             (&[grpc, (TLS, "false"), (PORT, " 90 "), (SERVICE, "a.B")], Some((90, "a.B"))),
             (&[grpc, (PORT, "x")], Some((80, ""))),
         ] {
-            let asked = host(metadata).grpc_check();
-            let asked = asked.as_ref().map(|(port, service)| (*port, &**service));
-            assert_eq!(asked, expected, "{metadata:?}");
+            let check = host(metadata).grpc_check();
+            let check = check.as_ref().map(|(port, service)| (*port, &**service));
+            assert_eq!(check, expected, "{metadata:?}");
         }
     }
 
     #[test]
     fn hidden_instance_is_restored_unchanged() {
-        let asking = host(&[(CHECK, GRPC)]);
-        let mut all = Publication::Batch([asking.clone(), host(&[])].into());
+        let opted_in = host(&[(CHECK, GRPC)]);
+        let mut all = Publication::Batch([opted_in.clone(), host(&[])].into());
         let before = all.clone();
         assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Unhealthy));

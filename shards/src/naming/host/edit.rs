@@ -1,7 +1,8 @@
 //! Changes of a published instance: its health by heartbeats, the rest by administrators.
 
 use super::{
-    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, metadata_json, special_tail,
+    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_metadata_json,
+    write_special_tail,
 };
 use crate::naming::digits::Digits;
 use nacre_proto::json;
@@ -25,12 +26,11 @@ impl Publication {
 }
 
 impl Host {
-    /// Whether the instance has this address.
     pub fn is_at(&self, ip: &str, port: i32) -> bool {
         self.port == port && self.ip() == ip
     }
 
-    /// Sets its health. True if that changed it.
+    /// Returns true if the health changed.
     pub fn set_healthy(&mut self, healthy: bool) -> bool {
         let before = std::mem::replace(&mut self.healthy, healthy);
         self.usual = self.is_usual();
@@ -46,7 +46,6 @@ impl Host {
             && self.has_ip
     }
 
-    /// The same instance as a persistent one.
     pub fn persistent(mut self) -> Self {
         self.ephemeral = false;
         self.usual = false;
@@ -58,7 +57,6 @@ impl Host {
         json_object(self.metadata()).unwrap_or_default()
     }
 
-    /// Its heartbeat times, as set by its metadata.
     pub fn heartbeat_times(&self) -> HeartbeatTimes {
         if self.special_tail().is_empty() {
             HeartbeatTimes::DEFAULT
@@ -76,9 +74,9 @@ impl Host {
         host.enabled = edit.enabled.unwrap_or(host.enabled);
         if let Some(metadata) = &edit.metadata {
             let mut text = self.text.as_bytes()[..self.id_end()].to_vec();
-            metadata_json(&mut text, metadata);
+            write_metadata_json(&mut text, metadata);
             host.metadata_bytes = (text.len() - self.id_end()) as u32;
-            special_tail(&mut text, metadata);
+            write_special_tail(&mut text, metadata);
             let text = String::from_utf8(text).expect("joined from text");
             host.text = text.into_boxed_str();
         }

@@ -1,7 +1,7 @@
 //! The encoding of an instance in commands and records. Reading never panics, and gives the same
 //! host as registering the instance.
 
-use super::{CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, metadata_json, special_tail};
+use super::{CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, write_metadata_json, write_special_tail};
 use crate::codec::{DecodeError, Reader, Writer};
 use nacre_proto::open_api::json_object;
 use nacre_proto::text::Pairs;
@@ -60,9 +60,6 @@ impl Host {
     }
 
     /// Decodes the output of [`Host::encode`], as a persistent instance.
-    ///
-    /// # Errors
-    /// The bytes are truncated or malformed.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let flags = reader.u8()?;
         let ip = reader.text()?;
@@ -84,17 +81,17 @@ impl Host {
         }
         let plain = text.iter().all(|byte| *byte >= 0x20 && !matches!(byte, b'"' | b'\\'));
         let before_metadata = text.len();
-        metadata_json(&mut text, &metadata);
+        write_metadata_json(&mut text, &metadata);
         let metadata_bytes = text.len() - before_metadata;
-        special_tail(&mut text, &metadata);
+        write_special_tail(&mut text, &metadata);
         let text = String::from_utf8(text).map_err(|_| "invalid UTF-8")?;
-        let long = |bytes: usize| u32::try_from(bytes).map_err(|_| "a string exceeds 4 GiB");
+        let to_u32 = |bytes: usize| u32::try_from(bytes).map_err(|_| "a string exceeds 4 GiB");
         Ok(Self {
             port,
             ip_bytes: ip.len() as u16,
             cluster_bytes: cluster.len() as u16,
-            id_bytes: long(id_text.len())?,
-            metadata_bytes: long(metadata_bytes)?,
+            id_bytes: to_u32(id_text.len())?,
+            metadata_bytes: to_u32(metadata_bytes)?,
             weight_bits,
             text: text.into_boxed_str(),
             healthy: flags & HEALTHY != 0,
@@ -123,7 +120,7 @@ mod tests {
         Host::new(instance, &key, &mut IdGenerator::new(Core(0)), now).persistent()
     }
 
-    fn written(host: &Host) -> Vec<u8> {
+    fn encoded(host: &Host) -> Vec<u8> {
         let mut writer = Writer::default();
         host.encode(&mut writer);
         writer.finish()
@@ -151,7 +148,7 @@ mod tests {
         ];
         for instance in table {
             let host = host(&instance);
-            let bytes = written(&host);
+            let bytes = encoded(&host);
             let mut reader = Reader::new(&bytes);
             assert_eq!(Host::decode(&mut reader), Ok(host.clone()), "{instance:?}");
             assert_eq!(reader.finish(), Ok(()));
@@ -174,7 +171,7 @@ mod tests {
             let metadata = [("a", "b")].into_iter().collect();
             let ip = Some("10.0.0.1".into());
             let instance = Instance { ip, port: 80, metadata, ..Instance::default() };
-            let mut bytes = written(&host(&instance));
+            let mut bytes = encoded(&host(&instance));
             let at = at % bytes.len();
             bytes[at] = byte;
             if let Ok(host) = Host::decode(&mut Reader::new(&bytes)) {

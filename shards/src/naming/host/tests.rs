@@ -58,15 +58,15 @@ fn an_id_shows_the_cluster_as_the_client_sent_it() {
         (Some("DEFAULT"), "192.0.2.11#8080#DEFAULT#DEFAULT_GROUP@@j31-svc", "DEFAULT"),
         (Some("c-1"), "192.0.2.11#8080#c-1#DEFAULT_GROUP@@j31-svc", "c-1"),
     ];
-    for (cluster, id, shown) in table {
+    for (cluster, id, expected_cluster) in table {
         let json = json_of(&Instance { cluster_name: cluster.map(Into::into), ..plain() });
         assert_eq!(json["instanceId"], id);
-        assert_eq!(json["clusterName"], shown);
+        assert_eq!(json["clusterName"], expected_cluster);
     }
 }
 
 #[test]
-fn a_clients_own_id_and_service_name_count() {
+fn id_uses_client_supplied_id_or_service_name() {
     let json = json_of(&Instance { instance_id: Some("mine \"1\"".into()), ..plain() });
     assert_eq!(json["instanceId"], "mine \"1\"");
     let json = json_of(&Instance { service_name: Some("other".into()), ..plain() });

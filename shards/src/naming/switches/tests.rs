@@ -1,10 +1,10 @@
 use super::*;
 
-type Holds = fn(&Switches) -> bool;
+type Predicate = fn(&Switches) -> bool;
 
 #[test]
 fn each_entry_sets_its_field() {
-    let table: &[(&str, &str, Holds)] = &[
+    let table: &[(&str, &str, Predicate)] = &[
         ("distroThreshold", "0.5", |s| s.distro_threshold == 0.5),
         ("clientBeatInterval", "7000", |s| s.client_beat_interval_ms == 7_000),
         ("pushVersion", "java:1.2.3", |s| &*s.push_versions[1] == "1.2.3"),
@@ -44,10 +44,10 @@ fn each_entry_sets_its_field() {
         ("batch", "x", |s| *s == Switches::default()),
         ("doubleWriteEnabled", "x", |s| *s == Switches::default()),
     ];
-    for (entry, value, holds) in table {
+    for (entry, value, predicate) in table {
         let mut switches = Switches::default();
         assert_eq!(switches.set(entry, value), Ok(()), "{entry}={value}");
-        assert!(holds(&switches), "{entry}={value}: {switches:?}");
+        assert!(predicate(&switches), "{entry}={value}: {switches:?}");
     }
 }
 
@@ -89,15 +89,15 @@ fn rejected_values_change_nothing() {
         let mut switches = Switches::default();
         assert!(switches.set(entry, value).is_err(), "{entry}={value}");
         assert_eq!(switches, Switches::default(), "{entry}={value}");
-        let mut sets = SwitchValues::default();
-        assert!(sets.put(entry, value).is_err());
-        assert_eq!(sets, SwitchValues::default());
+        let mut values = SwitchValues::default();
+        assert!(values.put(entry, value).is_err());
+        assert_eq!(values, SwitchValues::default());
     }
 }
 
 #[test]
 fn each_switch_is_kept_once() {
-    let mut sets = SwitchValues::default();
+    let mut values = SwitchValues::default();
     for (entry, value) in [
         ("check", "false"),
         ("pushVersion", "java:1.0.0"),
@@ -105,9 +105,9 @@ fn each_switch_is_kept_once() {
         ("check", "true"),
         ("pushVersion", "java:2.0.0"),
     ] {
-        sets.put(entry, value).unwrap();
+        values.put(entry, value).unwrap();
     }
-    let kept: Vec<_> = sets.iter().collect();
+    let kept: Vec<_> = values.iter().collect();
     assert_eq!(
         kept,
         [("pushVersion", "go:1.0.0"), ("check", "true"), ("pushVersion", "java:2.0.0")]

@@ -37,7 +37,7 @@ impl View {
     /// Only the `hosts` of [`View::body`]; administrators also see disabled ones.
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
-        let protected = self.protects(&selected, filter.healthy_only);
+        let protected = self.is_protected(&selected, filter.healthy_only);
         self.list(&selected, protected)
     }
 
@@ -88,7 +88,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn only_the_name_differs() {
+    fn grouped_body_differs_only_in_name() {
         let hasher = RandomState::with_seed(1);
         let now = Now { tick_ms: 0, unix_ms: 0 };
         for name in ["s", "with \"quotes\"", "é"] {

@@ -24,8 +24,8 @@ type Content<'a> = (&'a [u8], bool, &'a [u8]);
 type Address<'a> = (&'a [u8], &'a [u8], &'a str);
 
 impl View {
-    /// What turns the list of `base` into the list of this view. `None` if that takes more than
-    /// `bytes_max`. Costs a comparison of both texts and a hash of each address.
+    /// The changes from the list of `base` to that of this view. `None` if they exceed `bytes_max`.
+    /// Costs a comparison of both texts and a hash of each address.
     pub fn diff(
         &self,
         base: &View,
@@ -34,8 +34,8 @@ impl View {
         hasher: &RandomState,
     ) -> Option<Diff> {
         let (old, new) = (base.select(filter, true), self.select(filter, true));
-        let was_protected = base.protects(&old, filter.healthy_only);
-        let is_protected = self.protects(&new, filter.healthy_only);
+        let was_protected = base.is_protected(&old, filter.healthy_only);
+        let is_protected = self.is_protected(&new, filter.healthy_only);
         let old_content = |host: &HostSpan| base.content(*host, was_protected);
         let new_content = |host: &HostSpan| self.content(*host, is_protected);
 

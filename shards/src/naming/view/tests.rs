@@ -15,9 +15,9 @@ fn service() -> ServiceKey {
 }
 
 /// (ip, cluster, healthy, enabled)
-type Sketch = (&'static str, &'static str, bool, bool);
+type HostSpec = (&'static str, &'static str, bool, bool);
 
-fn host((ip, cluster, healthy, enabled): Sketch) -> Host {
+fn host((ip, cluster, healthy, enabled): HostSpec) -> Host {
     let instance = Instance {
         ip: Some(ip.into()),
         port: 80,
@@ -30,8 +30,8 @@ fn host((ip, cluster, healthy, enabled): Sketch) -> Host {
     Host::new(&instance, &service(), &mut IdGenerator::new(Core(0)), now)
 }
 
-fn view_of(sketches: &[Sketch], metadata: Option<ServiceMetadata>) -> View {
-    let hosts: Vec<Host> = sketches.iter().copied().map(host).collect();
+fn view_of(specs: &[HostSpec], metadata: Option<ServiceMetadata>) -> View {
+    let hosts: Vec<Host> = specs.iter().copied().map(host).collect();
     let hasher = hasher();
     let service = service();
     let frame = Frame {
@@ -53,7 +53,7 @@ fn parsed(body: &[u8]) -> Value {
 }
 
 /// The ips shown, and whether protection is on; a `!` marks one shown unhealthy.
-fn shown(body: &[u8]) -> (Vec<String>, bool) {
+fn listed(body: &[u8]) -> (Vec<String>, bool) {
     let json = parsed(body);
     let mark = |host: &Value| if host["healthy"] == true { "" } else { "!" };
     let hosts = json["hosts"].as_array().unwrap();
@@ -75,11 +75,11 @@ fn empty_service_json_matches_reference() {
 }
 
 #[test]
-fn the_default_body_is_shared_and_exactly_as_long_as_it_must_be() {
+fn default_body_is_shared() {
     let view = view_of(&[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)], None);
     let one = view.body(&Filter::all());
     assert_eq!(one.as_ptr(), view.body(&filter(Some(""), true)).as_ptr());
-    assert_eq!(shown(&one), (vec!["1".into(), "2".into()], false));
+    assert_eq!(listed(&one), (vec!["1".into(), "2".into()], false));
     assert_ne!(one.as_ptr(), view.body(&filter(Some("DEFAULT"), false)).as_ptr());
 }
 
@@ -95,19 +95,19 @@ fn clusters_are_echoed_as_they_were_sent() {
 /// So that a view is allocated once and holds no spare bytes.
 #[test]
 fn reserved_capacity_is_exact() {
-    let sketches =
+    let specs =
         [("1", "DEFAULT", true, true), ("22", "", true, true), ("3", "DEFAULT", true, true)];
     for count in 0..=3 {
-        let view = view_of(&sketches[..count], None);
+        let view = view_of(&specs[..count], None);
         let grouped = GroupedName::new(&service());
-        let hosts = sketches[..count].iter().copied().map(host);
+        let hosts = specs[..count].iter().copied().map(host);
         let hosts: usize = hosts.map(|host| host.json_bytes(&grouped) + 1).sum();
         let frame = frame_bytes(&service(), Some(""), 10_000, 1_795_264_929_711);
         assert_eq!(hosts.saturating_sub(1) + frame, view.text.len());
     }
 }
 
-const MIXED: [Sketch; 5] = [
+const MIXED: [HostSpec; 5] = [
     ("1", "DEFAULT", true, true),
     ("2", "a", false, true),
     ("3", "a", true, true),
@@ -135,20 +135,20 @@ fn selection_follows_clusters_health_and_enabled() {
     ];
     for (clusters, healthy_only, expected) in table {
         let body = view.body(&filter(*clusters, *healthy_only));
-        assert_eq!(shown(&body).0, *expected, "{clusters:?} {healthy_only}");
+        assert_eq!(listed(&body).0, *expected, "{clusters:?} {healthy_only}");
     }
     let everything = view.build_body(&Filter::all(), false);
-    assert_eq!(shown(&everything).0, ["1", "!2", "3", "!4", "5"]);
+    assert_eq!(listed(&everything).0, ["1", "!2", "3", "!4", "5"]);
 }
 
 /// `naming.md` 5.2 and 17: thresholds 0, 0.5, 1 with and without `healthyOnly`.
 #[test]
 fn protection_needs_metadata_and_too_few_healthy() {
-    let two: &'static [Sketch] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", false, true)];
-    let none: &'static [Sketch] = &[("1", "DEFAULT", false, true), ("2", "DEFAULT", false, true)];
-    let all: &'static [Sketch] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)];
+    let two: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", false, true)];
+    let none: &'static [HostSpec] = &[("1", "DEFAULT", false, true), ("2", "DEFAULT", false, true)];
+    let all: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)];
     /// Instances, threshold, healthy only; the ips shown, and whether protection is on.
-    type Row = (&'static [Sketch], Option<f32>, bool, &'static [&'static str], bool);
+    type Row = (&'static [HostSpec], Option<f32>, bool, &'static [&'static str], bool);
     let table: &[Row] = &[
         (two, None, false, &["1", "!2"], false),
         (none, None, false, &["!1", "!2"], false),
@@ -165,11 +165,11 @@ fn protection_needs_metadata_and_too_few_healthy() {
         (none, Some(0.0), true, &[], false),
         (&[], Some(1.0), false, &[], false),
     ];
-    for (sketches, threshold, healthy_only, expected, reached) in table {
+    for (specs, threshold, healthy_only, expected, reached) in table {
         let metadata = threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
-        let view = view_of(sketches, metadata);
+        let view = view_of(specs, metadata);
         for clusters in [Some(""), None] {
-            let (ips, protected) = shown(&view.body(&filter(clusters, *healthy_only)));
+            let (ips, protected) = listed(&view.body(&filter(clusters, *healthy_only)));
             assert_eq!(
                 (ips.as_slice(), protected),
                 (expected.iter().map(|ip| ip.to_string()).collect::<Vec<_>>().as_slice(), *reached),
@@ -183,30 +183,29 @@ fn protection_needs_metadata_and_too_few_healthy() {
 fn protection_counts_the_selected_clusters_only() {
     let metadata = Some(ServiceMetadata { protect_threshold: 0.5 });
     let view = view_of(&MIXED, metadata);
-    assert_eq!(shown(&view.body(&filter(Some("a"), false))), (vec!["2".into(), "3".into()], true));
-    assert_eq!(shown(&view.body(&filter(Some("DEFAULT"), false))), (vec!["1".into()], false));
+    assert_eq!(listed(&view.body(&filter(Some("a"), false))), (vec!["2".into(), "3".into()], true));
+    assert_eq!(listed(&view.body(&filter(Some("DEFAULT"), false))), (vec!["1".into()], false));
 }
 
 #[test]
 fn many_clusters_are_distinguished() {
     let names: Vec<&'static str> = (0..30).map(|n| &*String::leak(format!("c{n}"))).collect();
-    let sketches: Vec<Sketch> =
-        (0..90).map(|n| (names[n / 3], names[n % 30], true, true)).collect();
-    let view = view_of(&sketches, None);
+    let specs: Vec<HostSpec> = (0..90).map(|n| (names[n / 3], names[n % 30], true, true)).collect();
+    let view = view_of(&specs, None);
     assert_eq!(view.clusters.len(), 30);
     for name in &names {
-        let expected = sketches.iter().filter(|sketch| sketch.1 == *name).map(|sketch| sketch.0);
+        let expected = specs.iter().filter(|spec| spec.1 == *name).map(|spec| spec.0);
         let body = view.body(&filter(Some(name), false));
-        assert_eq!(shown(&body).0, expected.collect::<Vec<_>>());
+        assert_eq!(listed(&body).0, expected.collect::<Vec<_>>());
     }
 }
 
 #[test]
 fn equal_instances_are_shown_once() {
     let few = [MIXED[0], MIXED[1], MIXED[0]];
-    assert_eq!(shown(&view_of(&few, None).body(&Filter::all())).0, ["1", "!2"]);
-    let many: Vec<Sketch> = (0..40).map(|at| MIXED[at % 4]).collect();
-    assert_eq!(shown(&view_of(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
+    assert_eq!(listed(&view_of(&few, None).body(&Filter::all())).0, ["1", "!2"]);
+    let many: Vec<HostSpec> = (0..40).map(|at| MIXED[at % 4]).collect();
+    assert_eq!(listed(&view_of(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
 }
 
 #[test]
@@ -223,7 +222,7 @@ fn filtered_bodies_are_kept_and_bounded() {
     }
     assert_eq!(bodies.len(), FILTERED_BODIES_MAX);
     let newer = View { revision: view.revision + 1, ..view_of(&[], None) };
-    assert_eq!(shown(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
+    assert_eq!(listed(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
     assert_eq!(bodies.len(), 1);
 }
 
@@ -240,7 +239,7 @@ proptest! {
     ) {
         const NAMES: [&str; 3] = ["a", "b", "DEFAULT"];
         let ips: Vec<String> = (0..40).map(|ip| ip.to_string()).collect();
-        let sketches: Vec<Sketch> = picks.iter()
+        let sketches: Vec<HostSpec> = picks.iter()
             .map(|(ip, cluster, healthy, enabled)| {
                 (&*String::leak(ips[*ip].clone()), NAMES[*cluster], *healthy, *enabled)
             })
@@ -258,6 +257,6 @@ proptest! {
             })
             .map(|(ip, _, healthy, _)| format!("{}{ip}", if *healthy { "" } else { "!" }))
             .collect();
-        prop_assert_eq!(shown(&body).0, expected);
+        prop_assert_eq!(listed(&body).0, expected);
     }
 }

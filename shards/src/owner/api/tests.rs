@@ -47,13 +47,13 @@ fn host(
     healthy: bool,
 ) -> (Host, HeartbeatTimes) {
     let metadata: Pairs<'static> = metadata.iter().copied().collect();
-    let beats = HeartbeatTimes::from_metadata(&metadata);
+    let timeouts = HeartbeatTimes::from_metadata(&metadata);
     let cluster_name = Some("DEFAULT".into());
     let ip = Some(ip.to_owned().into());
     let instance =
         Instance { ip, port: 80, metadata, healthy, cluster_name, ..Instance::default() };
     let now = Now { tick_ms: 0, unix_ms: 0 };
-    (Host::new(&instance, &key(), &mut IdGenerator::new(SELF), now), beats)
+    (Host::new(&instance, &key(), &mut IdGenerator::new(SELF), now), timeouts)
 }
 
 impl Fixture {
@@ -78,11 +78,11 @@ impl Fixture {
             SELF,
             CoreRequest::ApiCall { waiter, call: Box::new(checked) },
         ) {
-            CoreReply::ApiReply { waiter: back, answer } => {
-                assert_eq!(back, waiter);
-                match answer {
+            CoreReply::ApiReply { waiter: reply_waiter, result } => {
+                assert_eq!(reply_waiter, waiter);
+                match result {
                     CallResult::Approved(approved) => self.apply(&approved.command),
-                    answer => answer,
+                    result => result,
                 }
             }
             other => panic!("{other:?}"),
@@ -95,9 +95,11 @@ impl Fixture {
         self.log.publish();
         match decision {
             Decision::Done { .. } | Decision::Lock(_) => CallResult::Done,
-            Decision::Rejected(refused) => {
-                CallResult::Rejected(CallError::new(ErrorKind::Invalid, refused.code, refused.text))
-            }
+            Decision::Rejected(rejection) => CallResult::Rejected(CallError::new(
+                ErrorKind::Invalid,
+                rejection.code,
+                rejection.text,
+            )),
         }
     }
 
@@ -120,14 +122,14 @@ impl Fixture {
 
     fn rejected(&mut self, call: CheckedCall) -> (ErrorKind, Code) {
         match self.call(call) {
-            CallResult::Rejected(refused) => (refused.reason, refused.code),
+            CallResult::Rejected(rejection) => (rejection.reason, rejection.code),
             other => panic!("{other:?}"),
         }
     }
 
     fn register(&mut self, ip: &str, metadata: &[(&'static str, &'static str)]) -> CallResult {
-        let (host, beats) = host(ip, metadata, true);
-        self.call(CheckedCall::Register { service: key(), host, timeouts: beats })
+        let (host, timeouts) = host(ip, metadata, true);
+        self.call(CheckedCall::Register { service: key(), host, timeouts })
     }
 
     fn heartbeat(&mut self, ip: &str) -> CallResult {
@@ -135,8 +137,8 @@ impl Fixture {
     }
 
     fn deregister(&mut self, ip: &str) {
-        let order = CheckedCall::Deregister { service: key(), address: address(ip) };
-        assert_eq!(self.call(order), CallResult::Done);
+        let call = CheckedCall::Deregister { service: key(), address: address(ip) };
+        assert_eq!(self.call(call), CallResult::Done);
     }
 
     fn list(&mut self, poller: Option<&str>) -> Value {
@@ -164,7 +166,7 @@ impl Fixture {
         list["hosts"].as_array().unwrap().iter().map(show).collect()
     }
 
-    /// Time passes in steps of a tick.
+    /// Advances the time in steps of one tick.
     fn pass(&mut self, ms: u64) {
         let end = self.now.tick_ms + ms;
         while self.now.tick_ms < end {
@@ -231,9 +233,9 @@ fn heartbeats_keep_instance_alive() {
 
 #[test]
 fn heartbeat_timeouts_are_bounded_per_turn() {
-    let crowd = 2 * TIMERS_PER_TURN_MAX as u64 + 1;
+    let count = 2 * TIMERS_PER_TURN_MAX as u64 + 1;
     let mut bench = Fixture::new();
-    for number in 0..crowd {
+    for number in 0..count {
         bench.register(&format!("10.0.{}.{}", number / 250, number % 250), &[]);
     }
     bench.now.tick_ms += 20_000;
@@ -244,24 +246,24 @@ fn heartbeat_timeouts_are_bounded_per_turn() {
         assert!(bench.state.counts().timed_out - before <= TIMERS_PER_TURN_MAX as u64);
         turns += 1;
     }
-    assert_eq!((turns, bench.state.counts().timed_out), (3, crowd));
+    assert_eq!((turns, bench.state.counts().timed_out), (3, count));
 }
 
 #[test]
 fn heartbeat_with_instance_registers_unknown_instance() {
     let mut bench = Fixture::new();
     let register = Some(host(A, &[("preserved.heart.beat.interval", "7000")], true));
-    let order = CheckedCall::Heartbeat { service: key(), address: address(A), register };
-    assert_eq!(bench.call(order), CallResult::Heartbeat { interval_ms: 7_000 });
+    let call = CheckedCall::Heartbeat { service: key(), address: address(A), register };
+    assert_eq!(bench.call(call), CallResult::Heartbeat { interval_ms: 7_000 });
     assert_eq!(bench.hosts(), [A]);
     // A heartbeat does not change a known instance: Python sends them with empty metadata.
     let before = bench.list(None);
-    let order = CheckedCall::Heartbeat {
+    let call = CheckedCall::Heartbeat {
         service: key(),
         address: address(A),
         register: Some(host(A, &[], true)),
     };
-    assert_eq!(bench.call(order), CallResult::Heartbeat { interval_ms: 7_000 });
+    assert_eq!(bench.call(call), CallResult::Heartbeat { interval_ms: 7_000 });
     assert_eq!(bench.list(None), before);
 }
 
@@ -282,8 +284,8 @@ fn one_client_holds_one_instance_of_a_service() {
 #[test]
 fn first_heartbeat_makes_unhealthy_instance_healthy() {
     let mut bench = Fixture::new();
-    let (host, beats) = host(A, &[], false);
-    bench.call(CheckedCall::Register { service: key(), host, timeouts: beats });
+    let (host, timeouts) = host(A, &[], false);
+    bench.call(CheckedCall::Register { service: key(), host, timeouts });
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
     bench.heartbeat(A);
     assert_eq!(bench.hosts(), [A]);
@@ -317,14 +319,14 @@ fn settings_may_keep_instances_until_their_client_is_gone() {
 }
 
 #[test]
-fn an_administrator_edits_what_is_published() {
+fn admin_edit_overrides_published_instance() {
     let mut bench = Fixture::new();
     let edit = |metadata: &[(&'static str, &'static str)]| Edit {
         weight: Some(3.0),
         enabled: Some(true),
         metadata: Some(metadata.iter().copied().collect()),
     };
-    let order = |edit| CheckedCall::Edit {
+    let replace = |edit| CheckedCall::Edit {
         service: key(),
         address: address(A),
         edit,
@@ -336,12 +338,12 @@ fn an_administrator_edits_what_is_published() {
         edit,
         mode: EditMode::Patch,
     };
-    assert_eq!(bench.rejected(order(edit(&[]))), (ErrorKind::Invalid, Code::InstanceError));
+    assert_eq!(bench.rejected(replace(edit(&[]))), (ErrorKind::Invalid, Code::InstanceError));
     bench.register("10.0.0.2", &[]);
     assert_eq!(bench.rejected(patch(edit(&[]))), (ErrorKind::NotFound, Code::ResourceNotFound));
     bench.register(A, &[]);
     assert_eq!(
-        bench.call(order(edit(&[("preserved.heart.beat.interval", "1000")]))),
+        bench.call(replace(edit(&[("preserved.heart.beat.interval", "1000")]))),
         CallResult::Done
     );
     let shown = bench.list(None);
@@ -365,12 +367,12 @@ fn an_administrator_edits_what_is_published() {
 #[test]
 fn detail_returns_instance_or_not_found() {
     let mut bench = Fixture::new();
-    let order = |ip| CheckedCall::Detail { service: key(), address: address(ip) };
-    assert_eq!(bench.rejected(order(A)), (ErrorKind::NotFound, Code::ResourceNotFound));
+    let detail = |ip| CheckedCall::Detail { service: key(), address: address(ip) };
+    assert_eq!(bench.rejected(detail(A)), (ErrorKind::NotFound, Code::ResourceNotFound));
     bench.register(A, &[]);
-    let CallResult::Instance { host, .. } = bench.call(order(A)) else { panic!("there") };
+    let CallResult::Instance { host, .. } = bench.call(detail(A)) else { panic!("there") };
     assert_eq!((host.ip(), host.port()), (A, 80));
-    assert_eq!(bench.rejected(order("10.0.0.9")), (ErrorKind::NotFound, Code::ResourceNotFound));
+    assert_eq!(bench.rejected(detail("10.0.0.9")), (ErrorKind::NotFound, Code::ResourceNotFound));
 }
 
 fn settings(protect_threshold: f32) -> ServiceSettings {
@@ -397,8 +399,10 @@ fn explicit_service_is_created_listed_and_deleted() {
         panic!("names")
     };
     assert_eq!(count, 1);
-    let CallResult::Rejected(refused) = bench.register(A, &[]) else { panic!("of the other kind") };
-    assert!(refused.text.contains("is persistent service"), "{}", refused.text);
+    let CallResult::Rejected(rejection) = bench.register(A, &[]) else {
+        panic!("of the other kind")
+    };
+    assert!(rejection.text.contains("is persistent service"), "{}", rejection.text);
     assert_eq!(bench.state.counts().heartbeats, 0);
     assert_eq!(bench.call(delete()), CallResult::Done);
     assert_eq!(bench.call(create(false)), CallResult::Done);
@@ -419,7 +423,7 @@ fn unused_explicit_service_is_cleaned_up() {
     assert_eq!((bench.log.service_counts(), bench.state.counts().services), ((0, 0, 0), 0));
 }
 
-/// `naming.md` 5.2: only a service with settings of its own is protected.
+/// `naming.md` 5.2: only a service with explicit settings is protected.
 #[test]
 fn explicit_settings_enable_protection() {
     let mut bench = Fixture::new();
@@ -430,11 +434,11 @@ fn explicit_settings_enable_protection() {
     let list = bench.list(None);
     assert_eq!(list["reachProtectionThreshold"], true);
     assert_eq!(list["hosts"][0]["healthy"], true);
-    let order = CheckedCall::Service { service: key(), with_instances: false };
-    let CallResult::Service(shown) = bench.call(order) else { panic!("there") };
-    let set = shown.settings.as_ref().expect("set above");
+    let call = CheckedCall::Service { service: key(), with_instances: false };
+    let CallResult::Service(detail) = bench.call(call) else { panic!("there") };
+    let set = detail.settings.as_ref().expect("set above");
     assert_eq!((set.protect_threshold, &*set.metadata), (0.5, r#"{"a":"b"}"#));
-    assert_eq!(&*shown.clusters[0].name, "DEFAULT");
+    assert_eq!(&*detail.clusters[0].name, "DEFAULT");
 }
 
 const P: &str = "192.0.2.7:4000";
@@ -455,8 +459,8 @@ fn pollers_are_notified_of_changes() {
         bench.ack(&to, number);
     }
     bench.register(A, &[]);
-    let told: Vec<_> = bench.drain().into_iter().map(|(to, _, hosts)| (to, hosts)).collect();
-    assert_eq!(told, [(P.to_owned(), 1), (Q.to_owned(), 1)]);
+    let notified: Vec<_> = bench.drain().into_iter().map(|(to, _, hosts)| (to, hosts)).collect();
+    assert_eq!(notified, [(P.to_owned(), 1), (Q.to_owned(), 1)]);
     assert_eq!(bench.state.counts().pollers, 2);
     bench.pass(31_000);
     assert_eq!(bench.state.counts().pollers, 0, "they stopped polling");
@@ -482,9 +486,9 @@ fn a_persistent_instance_is_shown_until_it_is_deregistered() {
     let list = bench.list(None);
     assert!(list["lastRefTime"].as_u64().unwrap() > revision);
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
-    let gone = deregister_call(A);
-    assert_eq!(bench.call(gone.clone()), CallResult::Done);
-    assert_eq!(bench.call(gone), CallResult::Done, "and again");
+    let deregister = deregister_call(A);
+    assert_eq!(bench.call(deregister.clone()), CallResult::Done);
+    assert_eq!(bench.call(deregister), CallResult::Done, "and again");
     assert_eq!((bench.hosts(), bench.log.service_counts()), (vec![], (0, 0, 0)));
     for _ in 0..3 {
         bench.pass(60_000);
@@ -501,14 +505,18 @@ fn deregister_call(ip: &str) -> CheckedCall {
 fn service_cannot_mix_ephemeral_and_persistent() {
     let mut bench = Fixture::new();
     bench.persist(A, true);
-    let CallResult::Rejected(refused) = bench.register(A, &[]) else { panic!("of the other kind") };
+    let CallResult::Rejected(rejection) = bench.register(A, &[]) else {
+        panic!("of the other kind")
+    };
     let text = "Current service G@@s is persistent service, can't register ephemeral instance.";
-    assert_eq!((refused.reason, &*refused.text), (ErrorKind::Invalid, text));
+    assert_eq!((rejection.reason, &*rejection.text), (ErrorKind::Invalid, text));
     let mut bench = Fixture::new();
     bench.register(A, &[]);
-    let CallResult::Rejected(refused) = bench.persist(A, true) else { panic!("of the other kind") };
+    let CallResult::Rejected(rejection) = bench.persist(A, true) else {
+        panic!("of the other kind")
+    };
     let text = "Current service G@@s is ephemeral service, can't register persistent instance.";
-    assert_eq!((refused.reason, &*refused.text), (ErrorKind::Invalid, text));
+    assert_eq!((rejection.reason, &*rejection.text), (ErrorKind::Invalid, text));
     bench.deregister(A);
     assert!(matches!(bench.persist(A, true), CallResult::Rejected(_)), "until it is cleaned up");
     for _ in 0..2 {
@@ -524,12 +532,11 @@ fn service_cannot_mix_ephemeral_and_persistent() {
 fn pending_persistent_registration_blocks_ephemeral_ones() {
     let mut bench = Fixture::new();
     let (host, _) = host(A, &[], true);
-    let order = Box::new(register_persistent(key(), &host, Purpose::Http));
+    let call = Box::new(register_persistent(key(), &host, Purpose::Http));
     let waiter = Waiter::for_ticket(crate::key::Home(SELF), 3);
-    let core_reply =
-        bench.state.handle(bench.now, SELF, CoreRequest::ApiCall { waiter, call: order });
+    let core_reply = bench.state.handle(bench.now, SELF, CoreRequest::ApiCall { waiter, call });
     assert!(
-        matches!(core_reply, CoreReply::ApiReply { answer: CallResult::Approved(_), .. }),
+        matches!(core_reply, CoreReply::ApiReply { result: CallResult::Approved(_), .. }),
         "{core_reply:?}"
     );
     assert!(matches!(bench.register(A, &[]), CallResult::Rejected(_)));
@@ -544,8 +551,8 @@ fn override_expires_after_its_instance_is_removed() {
     bench.persist(A, true);
     let edit = Edit { weight: Some(2.0), ..Edit::default() };
     let mode = EditMode::Replace;
-    let order = CheckedCall::Edit { service: key(), address: address(A), edit: edit.clone(), mode };
-    assert_eq!(bench.call(order), CallResult::Done);
+    let call = CheckedCall::Edit { service: key(), address: address(A), edit: edit.clone(), mode };
+    assert_eq!(bench.call(call), CallResult::Done);
     assert_eq!(bench.list(None)["hosts"][0]["weight"], 2.0);
     bench.pass(100_000);
     bench.drain();
@@ -602,27 +609,27 @@ fn manual_health_requires_cluster_without_checker() {
     assert_eq!(set(&mut bench, r#"{"type":"NONE"}"#), CallResult::Done);
     assert_eq!(bench.call(health(false)), CallResult::Done);
     assert_eq!(bench.list(None)["reachProtectionThreshold"], true, "settings protect");
-    let order = CheckedCall::Service { service: key(), with_instances: false };
-    let CallResult::Service(shown) = bench.call(order) else { panic!("there") };
-    assert_eq!((shown.clusters[0].check_port, shown.persistent), (81, true));
-    assert_eq!(&*shown.clusters[0].checker, r#"{"type":"NONE"}"#);
+    let call = CheckedCall::Service { service: key(), with_instances: false };
+    let CallResult::Service(detail) = bench.call(call) else { panic!("there") };
+    assert_eq!((detail.clusters[0].check_port, detail.persistent), (81, true));
+    assert_eq!(&*detail.clusters[0].checker, r#"{"type":"NONE"}"#);
 }
 
 /// The changes reported to health checks: (address, healthy, port to check), `None` for a removed
 /// instance.
 fn check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
     bench.state.catch_up(bench.now);
-    let mut heard = Vec::new();
+    let mut reported = Vec::new();
     while let Some((service, changes)) = bench.state.health.take_checks(&mut bench.state.services) {
         assert_eq!(service, key());
-        heard.extend(changes.into_iter().map(|change| match change {
+        reported.extend(changes.into_iter().map(|change| match change {
             CheckChange::Put(checked) => {
                 (checked.ip.into(), Some(checked.healthy), checked.check_port)
             }
             CheckChange::Removed { ip, port } => (ip.into(), None, port),
         }));
     }
-    heard
+    reported
 }
 
 #[test]
@@ -635,14 +642,16 @@ fn checker_receives_instances_and_its_health_changes_are_replicated() {
     assert_eq!(check_changes(&mut bench), [put(A, true, 80)]);
     bench.persist("10.0.0.2", true);
     assert_eq!(check_changes(&mut bench), [put("10.0.0.2", true, 80)]);
-    let flip = |ip: &str, healthy, revision| HealthUpdate {
+    let update = |ip: &str, healthy, revision| HealthUpdate {
         service: key(),
         ip: ip.into(),
         port: 80,
         healthy,
         revision,
     };
-    assert!(bench.state.proposals.propose_health(&[flip(A, false, 1), flip("10.0.0.2", false, 1)]));
+    assert!(
+        bench.state.proposals.propose_health(&[update(A, false, 1), update("10.0.0.2", false, 1)])
+    );
     bench.drain();
     assert_eq!(
         check_changes(&mut bench),
@@ -655,7 +664,7 @@ fn checker_receives_instances_and_its_health_changes_are_replicated() {
     bench.call(deregister_call("10.0.0.2"));
     assert_eq!(check_changes(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
     assert_eq!(check_changes(&mut bench), []);
-    let many = vec![flip(A, true, 1); crate::limits::HEALTH_CHANGES_MAX + 1];
+    let many = vec![update(A, true, 1); crate::limits::HEALTH_CHANGES_MAX + 1];
     let fits = (0..).take_while(|_| bench.state.proposals.propose_health(&many)).count();
     assert_eq!(fits, crate::limits::PROPOSALS_WAITING_MAX / 2);
 }

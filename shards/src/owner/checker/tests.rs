@@ -33,8 +33,8 @@ impl Fixture {
         }
     }
 
-    fn with<T>(&mut self, act: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T) -> T {
-        let mut means = CheckContext {
+    fn with<T>(&mut self, action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T) -> T {
+        let mut context = CheckContext {
             now_ms: self.now_ms,
             stalled_ms: self.stalled_ms,
             switches: &self.switches,
@@ -43,15 +43,15 @@ impl Fixture {
             members: self.members.as_ref(),
             is_paused: false,
         };
-        act(&mut self.checks, &mut means)
+        action(&mut self.checks, &mut context)
     }
 
     fn put(&mut self, ip: &str, port: i32, healthy: bool) {
         let (service, probe) = (&self.service.clone(), self.probe.clone());
         let check_port = self.check_port.unwrap_or(port);
-        let subject =
+        let instance =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 7 };
-        assert!(self.with(|checks, means| checks.put(&subject, means)));
+        assert!(self.with(|checks, context| checks.put(&instance, context)));
     }
 
     fn remove(&mut self, ip: &str) {
@@ -73,9 +73,9 @@ impl Fixture {
         let mut out = Vec::new();
         while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
             let Timer::Check(at) = timer else { panic!("{timer:?}") };
-            self.with(|checks, means| checks.on_timer(at, tick, means));
+            self.with(|checks, context| checks.on_timer(at, tick, context));
         }
-        self.with(|checks, means| checks.start(means, &mut out));
+        self.with(|checks, context| checks.start(context, &mut out));
         out
     }
 
@@ -87,7 +87,7 @@ impl Fixture {
     }
 
     fn done(&mut self, check: &Check, outcome: ProbeOutcome) {
-        self.with(|checks, means| checks.done(check.id, outcome, means));
+        self.with(|checks, context| checks.done(check.id, outcome, context));
     }
 
     /// Ends the next probe with this outcome, after 1 ms. Returns the change of health to propose,
@@ -96,9 +96,9 @@ impl Fixture {
         let check = self.next();
         self.now_ms += 1;
         self.done(&check, outcome);
-        let mut flips = self.checks.take_updates(10);
-        assert!(flips.len() <= 1);
-        flips.pop().map(|flip| flip.healthy)
+        let mut updates = self.checks.take_updates(10);
+        assert!(updates.len() <= 1);
+        updates.pop().map(|update| update.healthy)
     }
 }
 
@@ -136,13 +136,13 @@ fn health_changes_after_the_threshold_in_both_directions() {
 }
 
 #[test]
-fn the_threshold_is_a_switch() {
+fn threshold_follows_the_switch() {
     for times in [1, 2, 5] {
         let mut bench = Fixture::new();
         bench.switches.check_times = times;
         bench.put("10.0.0.1", 80, true);
-        let flips: Vec<_> = (0..times).map(|_| bench.result(ProbeOutcome::TimedOut)).collect();
-        let (last, before) = flips.split_last().unwrap();
+        let updates: Vec<_> = (0..times).map(|_| bench.result(ProbeOutcome::TimedOut)).collect();
+        let (last, before) = updates.split_last().unwrap();
         assert_eq!((*last, before.iter().flatten().count()), (Some(false), 0));
     }
 }
@@ -153,7 +153,7 @@ fn health_change_is_proposed_with_revision_until_replicated() {
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
     bench.done(&check, ProbeOutcome::Refused);
-    let flip = bench.checks.take_updates(10).remove(0);
+    let update = bench.checks.take_updates(10).remove(0);
     let expected = HealthUpdate {
         service: bench.service.clone(),
         ip: "10.0.0.1".into(),
@@ -161,7 +161,7 @@ fn health_change_is_proposed_with_revision_until_replicated() {
         healthy: false,
         revision: 7,
     };
-    assert_eq!(flip, expected);
+    assert_eq!(update, expected);
     // The command was lost: the next result leads to another proposal.
     assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
     bench.put("10.0.0.1", 80, false);
@@ -169,8 +169,8 @@ fn health_change_is_proposed_with_revision_until_replicated() {
     assert_eq!(bench.result(ProbeOutcome::Passed), None);
     assert_eq!(bench.result(ProbeOutcome::Passed), None);
     assert_eq!(bench.result(ProbeOutcome::Passed), Some(true));
-    let tally = bench.checks.counters();
-    assert_eq!((tally.became_healthy, tally.became_unhealthy), (1, 2));
+    let counters = bench.checks.counters();
+    assert_eq!((counters.became_healthy, counters.became_unhealthy), (1, 2));
 }
 
 #[test]
@@ -192,17 +192,17 @@ fn obsolete_health_change_is_not_proposed() {
 
 #[test]
 fn exactly_one_node_checks_an_instance_with_failover() {
-    let together = |own, nodes: &[u64]| Some(Members { local: own, nodes: nodes.to_vec() });
+    let members = |local, nodes: &[u64]| Some(Members { local, nodes: nodes.to_vec() });
     let mut checked_by = Vec::new();
-    for own in [1, 2, 3] {
+    for local in [1, 2, 3] {
         let mut bench = Fixture::new();
-        bench.members = together(own, &[1, 2, 3]);
+        bench.members = members(local, &[1, 2, 3]);
         bench.put("10.0.0.1", 80, true);
         if !bench.until(60_000).is_empty() {
-            checked_by.push(own);
+            checked_by.push(local);
             continue;
         }
-        bench.members = together(own, &[own]);
+        bench.members = members(local, &[local]);
         let check = bench.next();
         assert!(bench.now_ms < 60_000 + 7_000, "{} ms", bench.now_ms);
         bench.done(&check, ProbeOutcome::Refused);
@@ -279,7 +279,7 @@ fn intervals_adapt_within_their_bounds() {
 
 #[test]
 fn probe_timeout_during_stall_is_ignored() {
-    for (outcome, flips) in [
+    for (outcome, expected) in [
         (ProbeOutcome::TimedOut, None),
         (ProbeOutcome::Failed, None),
         // A refused connection counts, however late it was read.
@@ -291,7 +291,7 @@ fn probe_timeout_during_stall_is_ignored() {
         let check = bench.next();
         bench.stalled_ms += 5_000;
         bench.done(&check, outcome);
-        assert_eq!(bench.checks.take_updates(10).pop().map(|flip| flip.healthy), flips);
+        assert_eq!(bench.checks.take_updates(10).pop().map(|update| update.healthy), expected);
     }
 }
 
@@ -321,8 +321,8 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     bench.probe = None;
     bench.put("10.0.0.9", 80, true);
     assert_eq!(bench.until(60_000), []);
-    let tally = bench.checks.counters();
-    assert_eq!((tally.checked, tally.unchecked), (0, [2, 1, 2]));
+    let counters = bench.checks.counters();
+    assert_eq!((counters.checked, counters.unchecked), (0, [2, 1, 2]));
     // The cluster changes to a checker that this server has.
     bench.probe = Some(Probe::Connect);
     bench.put("10.0.0.9", 80, true);
@@ -363,12 +363,12 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
         bench.put("10.0.0.1", number, true);
     }
     let mut in_flight: Vec<Check> = Vec::new();
-    let mut asked: BTreeMap<SocketAddr, u32> = BTreeMap::new();
-    while asked.len() < 2_000 {
-        assert!(bench.now_ms < 60_000, "{} were asked", asked.len());
+    let mut probed: BTreeMap<SocketAddr, u32> = BTreeMap::new();
+    while probed.len() < 2_000 {
+        assert!(bench.now_ms < 60_000, "{} were asked", probed.len());
         let next_ms = bench.now_ms + 16;
         for check in bench.at(next_ms) {
-            *asked.entry(check.to).or_default() += 1;
+            *probed.entry(check.to).or_default() += 1;
             in_flight.push(check);
         }
         let of_host = in_flight.iter().filter(|check| check.to.ip().to_string() == "10.0.0.1");
@@ -383,8 +383,8 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
     for check in in_flight {
         bench.done(&check, ProbeOutcome::Passed);
     }
-    let tally = bench.checks.counters();
-    assert_eq!((tally.in_flight, tally.failed), (0, 0));
+    let counters = bench.checks.counters();
+    assert_eq!((counters.in_flight, counters.failed), (0, 0));
     assert!(bench.checks.hosts.is_empty());
 }
 
@@ -429,21 +429,21 @@ fn instances_are_keyed_by_service_and_port() {
 }
 
 #[test]
-fn an_operator_sees_why_an_instance_is_unhealthy() {
+fn state_reports_last_outcome_and_unhealthy_time() {
     let mut fixture = Fixture::new();
     fixture.put("10.0.0.1", 80, true);
-    let seen = |fixture: &Fixture| fixture.checks.state(&fixture.service, "10.0.0.1", 80).unwrap();
+    let state = |fixture: &Fixture| fixture.checks.state(&fixture.service, "10.0.0.1", 80).unwrap();
     let fresh = CheckedState { unchecked: None, last: None, unhealthy_ms: None };
-    assert_eq!(seen(&fixture), fresh);
+    assert_eq!(state(&fixture), fresh);
     assert_eq!(fixture.result(ProbeOutcome::Refused), Some(false));
-    let (outcome, began_ms) = seen(&fixture).last.unwrap();
+    let (outcome, began_ms) = state(&fixture).last.unwrap();
     assert_eq!((outcome, began_ms), (ProbeOutcome::Refused, fixture.now_ms - 1));
     // The log has accepted it.
     let since_ms = fixture.now_ms / 1_000 * 1_000;
     fixture.put("10.0.0.1", 80, false);
-    assert_eq!(seen(&fixture).unhealthy_ms, Some(since_ms));
+    assert_eq!(state(&fixture).unhealthy_ms, Some(since_ms));
     fixture.put("10.0.0.1", 80, true);
-    assert_eq!(seen(&fixture).unhealthy_ms, None);
+    assert_eq!(state(&fixture).unhealthy_ms, None);
     fixture.put("host.example", 80, true);
     let named = fixture.checks.state(&fixture.service, "host.example", 80).unwrap();
     assert_eq!(named.unchecked, Some(SkipReason::Name));

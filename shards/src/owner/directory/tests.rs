@@ -49,10 +49,10 @@ fn watch(
     let (home, slot) = watcher;
     let waiter = Waiter { conn: conn(home, slot), stream: 1 };
     let known = known.iter().map(|key| (*key).into()).collect();
-    let asked = Box::new(Watch { pattern: pattern.into(), known, initializing: true });
-    match directory.watch(now(0), Core(home), waiter, asked.clone()) {
+    let request = Box::new(Watch { pattern: pattern.into(), known, initializing: true });
+    match directory.watch(now(0), Core(home), waiter, request.clone()) {
         CoreReply::Watched { watch, body, differences, .. } => {
-            assert_eq!(watch, asked);
+            assert_eq!(watch, request);
             let code = json(&body)["errorCode"].as_i64().unwrap();
             (code, differences.iter().map(signed).collect())
         }
@@ -206,7 +206,7 @@ fn patterns_are_limited() {
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 50310);
     assert_eq!(watch(&mut directory, (2, 1), "n>>g>>b", &[]).0, 0, "one that is there");
     assert_eq!(watch(&mut directory, (1, 1), "m>>g>>c", &[]).0, 0, "the limit is per namespace");
-    // One without watchers makes room.
+    // A pattern without watchers is evicted.
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a");
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 50310);
@@ -226,7 +226,8 @@ fn unwatched_patterns_expire() {
     assert_eq!(directory.patterns(), 1, "one is watched");
 }
 
-/// `naming.md` 8.2 to 8.4: 50311, nothing declared gone, new names ignored, free places filled.
+/// `naming.md` 8.2 to 8.4: error 50311, no deletions reported, new names ignored, freed capacity
+/// refilled.
 #[test]
 fn matches_are_limited() {
     let mut directory = directory(20, 3);
@@ -256,7 +257,7 @@ struct Model {
 proptest! {
     /// Below the limit, a watcher that applies all notifications ends with the published names,
     /// plus names that were listed without instances at the start. Lists hold the listed names. The
-    /// room for messages varies.
+    /// send credit varies.
     #[test]
     fn watchers_and_lists_agree_with_the_names(
         steps in proptest::collection::vec((0u8..12, 0u8..3, 0usize..3), 1..200),
@@ -273,7 +274,7 @@ proptest! {
                 (_, key) => client.remove(key),
             }
         };
-        for (at, (number, state, room)) in steps.iter().enumerate() {
+        for (at, (number, state, credit)) in steps.iter().enumerate() {
             if at == watch_at {
                 let (code, differences) = watch(&mut directory, (1, 1), pattern, &[]);
                 prop_assert_eq!(code, 0);
@@ -293,7 +294,7 @@ proptest! {
                 model.matched.remove(&name);
             }
             let mut out = vec![];
-            directory.drain(&mut [0, *room, 0], &mut out);
+            directory.drain(&mut [0, *credit, 0], &mut out);
             for (core, change) in out.into_iter().map(notification) {
                 prop_assert_eq!(core, 1);
                 apply(client.as_mut().unwrap(), &change);
@@ -304,13 +305,13 @@ proptest! {
             rest.iter().for_each(|(_, change)| { apply(client, change); });
             prop_assert_eq!(&*client, &model.matched);
         }
-        let (count, mut shown) = crate::owner::directory::tests::listed(&directory, "n", "g", 1, 100);
-        shown.sort();
+        let (count, mut names_listed) = crate::owner::directory::tests::listed(&directory, "n", "g", 1, 100);
+        names_listed.sort();
         let names = model.listed.iter().map(|name| key(name).service().to_owned());
         let mut expected: Vec<String> = names.collect();
         expected.sort();
         prop_assert_eq!(count as usize, expected.len());
-        prop_assert_eq!(shown, expected);
+        prop_assert_eq!(names_listed, expected);
     }
 }
 
@@ -321,17 +322,17 @@ fn label_index_tracks_names_groups_and_namespaces() {
     let count = |directory: &Directory, group: &str, service: &str| {
         directory.find_by_labels("public", group, service).len()
     };
-    let asked = [("default-group", "a"), ("default-group", ""), ("", "")];
+    let queries = [("default-group", "a"), ("default-group", ""), ("", "")];
     let names = ["public@@DEFAULT_GROUP@@A", "public@@DEFAULT_GROUP@@b", "public@@other@@c"];
     for name in names {
         publish(&mut directory, name);
         publish(&mut directory, name);
     }
-    assert_eq!(asked.map(|(group, service)| count(&directory, group, service)), [1, 1, 1]);
+    assert_eq!(queries.map(|(group, service)| count(&directory, group, service)), [1, 1, 1]);
     let expected = [[0, 1, 1], [0, 0, 1], [0, 0, 0]];
     for (name, expected) in names.into_iter().zip(expected) {
         directory.update_name(key(name), false, false);
         directory.update_name(key(name), false, false);
-        assert_eq!(asked.map(|(group, service)| count(&directory, group, service)), expected);
+        assert_eq!(queries.map(|(group, service)| count(&directory, group, service)), expected);
     }
 }

@@ -46,7 +46,7 @@ impl Distro {
                 let response = self.receive(cx, heartbeats, retention, connection, message);
                 return Some(response.map_or(LinkReply::Closed, LinkReply::Send));
             }
-            LinkRequest::End { connection } => links.end(connection),
+            LinkRequest::End { connection } => links.close_incoming(connection),
             LinkRequest::Revoke { peer } => links.revoke(peer),
         }
         Some(LinkReply::Done)
@@ -64,16 +64,18 @@ impl Distro {
     ) -> Option<Bytes> {
         let (peer, slots) = self.links.admitted(connection)?;
         let (items, digests) = message::decode(message)?;
-        let is_whole = |of: &Digests| (of.first, of.digests.len()) == (slots.first, slots.count());
-        if !items.iter().all(|(slot, _)| slots.contains(*slot)) || !digests.iter().all(is_whole) {
+        let is_complete =
+            |range: &Digests| (range.first, range.digests.len()) == (slots.first, slots.count());
+        if !items.iter().all(|(slot, _)| slots.contains(*slot)) || !digests.iter().all(is_complete)
+        {
             return None;
         }
         apply_items(cx, heartbeats, retention, peer, &items);
         let distro = cx.services.exchange_mut()?;
-        self.links.received(connection, &items);
+        self.links.on_received(connection, &items);
         let Some(digests) = digests else { return Some(Differences::default().encode()) };
         let differ = distro.differ(peer, &digests);
-        self.links.verified(connection, differ.clone());
+        self.links.on_verified(connection, differ.clone());
         Some(Differences { has_compared: true, slots: differ }.encode())
     }
 
@@ -82,7 +84,7 @@ impl Distro {
         let Some(exchange) = cx.services.exchange_mut() else { return };
         self.links.check_stall(cx.env.stalled_ms);
         if self.links.take_digest_request() {
-            exchange.compare();
+            exchange.request_comparison();
         }
         if self.has_changes_for_links(exchange)
             && let Some((items, digests)) = cx.services.take_changes(cx.now)
@@ -98,8 +100,8 @@ impl Distro {
             self.links.put_page(cx.now.tick_ms, link, &items, next);
         }
         self.links.take_replies(|(from, waiter), reply| {
-            let answer = CallResult::Distro(Box::new(Reply::Link(reply)));
-            let core_reply = CoreReply::ApiReply { waiter, answer };
+            let result = CallResult::Distro(Box::new(Reply::Link(reply)));
+            let core_reply = CoreReply::ApiReply { waiter, result };
             out.push(Effect::CoreReply { to: Home(from), core_reply });
         });
     }

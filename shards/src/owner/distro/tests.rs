@@ -53,12 +53,14 @@ fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
 /// The changes since the last call, and the digests.
 fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
     let waiter = Waiter::no_reply(Home(Core(0)));
-    owner.services.exchange_mut().unwrap().compare();
+    owner.services.exchange_mut().unwrap().request_comparison();
     assert!(owner.distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none());
     let mut out = Vec::new();
     owner.drain_distro(now(0), &mut out);
     match out.pop() {
-        Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { answer, .. }, .. }) => {
+        Some(Effect::CoreReply {
+            core_reply: CoreReply::ApiReply { result: answer, .. }, ..
+        }) => {
             let CallResult::Distro(reply) = answer else { panic!("{answer:?}") };
             let Reply::Changes { mut items, digests, .. } = *reply else { panic!("{reply:?}") };
             items.retain(|(_, item)| !item::is_broadcast(item));
@@ -71,7 +73,7 @@ fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
 fn execute(owner: &mut OwnerState, request: Request) -> Reply {
     let waiter = Waiter::no_reply(Home(Core(0)));
     match owner.distro(now(0), Core(0), waiter, request, &mut Vec::new()) {
-        Some(CoreReply::ApiReply { answer: CallResult::Distro(reply), .. }) => *reply,
+        Some(CoreReply::ApiReply { result: CallResult::Distro(reply), .. }) => *reply,
         other => panic!("{other:?}"),
     }
 }
@@ -81,7 +83,7 @@ fn apply(
     (items, digests): (Items, Option<crate::distro::Digests>),
 ) -> Vec<u16> {
     match execute(owner, Request::Apply { peer: PEER, items, digests }) {
-        Reply::Applied { differ } => differ,
+        Reply::Applied { mismatched: differ } => differ,
         other => panic!("{other:?}"),
     }
 }
@@ -93,94 +95,95 @@ fn ports(owner: &OwnerState, n: u32) -> Vec<i32> {
 
 #[test]
 fn registrations_and_removals_are_replicated() {
-    let (mut here, mut there) = (node(), node());
-    publish(&mut here, 1, 1, 80);
-    publish(&mut here, 1, 2, 81);
-    assert!(apply(&mut there, changes(&mut here)).is_empty());
-    assert_eq!(ports(&there, 1), [80, 81]);
-    publish(&mut here, 1, 1, 90);
-    withdraw(&mut here, 1, 2);
-    assert!(apply(&mut there, changes(&mut here)).is_empty());
-    assert_eq!(ports(&there, 1), [90]);
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
+    publish(&mut local, 1, 2, 81);
+    assert!(apply(&mut remote, changes(&mut local)).is_empty());
+    assert_eq!(ports(&remote, 1), [80, 81]);
+    publish(&mut local, 1, 1, 90);
+    withdraw(&mut local, 1, 2);
+    assert!(apply(&mut remote, changes(&mut local)).is_empty());
+    assert_eq!(ports(&remote, 1), [90]);
     // Changes received from a peer are not sent on.
-    assert!(changes(&mut there).0.is_empty());
+    assert!(changes(&mut remote).0.is_empty());
 }
 
 #[test]
 fn digests_detect_and_repair_lost_message() {
-    let (mut here, mut there) = (node(), node());
-    publish(&mut here, 1, 1, 80);
-    publish(&mut here, 2, 1, 80);
-    apply(&mut there, changes(&mut here));
-    withdraw(&mut here, 1, 1);
-    publish(&mut here, 2, 1, 90);
-    publish(&mut here, 3, 1, 80);
-    let (_, digests) = changes(&mut here);
-    let mut slots = apply(&mut there, (Vec::new(), digests.clone()));
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
+    publish(&mut local, 2, 1, 80);
+    apply(&mut remote, changes(&mut local));
+    withdraw(&mut local, 1, 1);
+    publish(&mut local, 2, 1, 90);
+    publish(&mut local, 3, 1, 80);
+    let (_, digests) = changes(&mut local);
+    let mut slots = apply(&mut remote, (Vec::new(), digests.clone()));
     let mut expected: Vec<u16> = (1..=3).map(|n| service(n).slot() as u16).collect();
     slots.sort_unstable();
     expected.sort_unstable();
     assert_eq!(slots, expected);
-    let Reply::Slots { items, next: None } = execute(&mut here, Request::Slots { slots, after: 0 })
+    let Reply::Slots { items, next: None } =
+        execute(&mut local, Request::Slots { slots, after: 0 })
     else {
         panic!("three slots fit into one reply")
     };
-    assert!(apply(&mut there, (items, digests)).is_empty());
-    assert_eq!([1, 2, 3].map(|n| ports(&there, n)), [vec![], vec![90], vec![80]]);
+    assert!(apply(&mut remote, (items, digests)).is_empty());
+    assert_eq!([1, 2, 3].map(|n| ports(&remote, n)), [vec![], vec![90], vec![80]]);
 }
 
 #[test]
 fn purge_removes_only_clients_of_lost_node() {
-    let (mut here, mut there) = (node(), node());
-    publish(&mut here, 1, 1, 80);
-    publish(&mut there, 1, 1, 81);
-    apply(&mut there, changes(&mut here));
-    assert_eq!(ports(&there, 1), [81, 80]);
-    let forgotten =
-        execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
-    assert_eq!(forgotten, Reply::Purged { next: None, over_limit: 0, kept: 0 });
-    assert_eq!(ports(&there, 1), [81]);
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
+    publish(&mut remote, 1, 1, 81);
+    apply(&mut remote, changes(&mut local));
+    assert_eq!(ports(&remote, 1), [81, 80]);
+    let purged =
+        execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
+    assert_eq!(purged, Reply::Purged { next: None, over_limit: 0, kept: 0 });
+    assert_eq!(ports(&remote, 1), [81]);
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
 
 /// The purge arrives before this core knows that the node is gone.
 #[test]
 fn purge_of_moved_clients_keeps_unique_instances() {
-    let (mut here, mut there) = (node(), node());
-    publish(&mut here, 1, 1, 80);
-    publish(&mut here, 2, 1, 80);
-    publish(&mut there, 2, 7, 80);
-    apply(&mut there, changes(&mut here));
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
+    publish(&mut local, 2, 1, 80);
+    publish(&mut remote, 2, 7, 80);
+    apply(&mut remote, changes(&mut local));
     let moved = Request::Purge { peer: PEER, from: 0, scope: PurgeScope::Moved };
-    assert_eq!(execute(&mut there, moved), Reply::Purged { next: None, over_limit: 0, kept: 1 });
-    assert_eq!([1, 2].map(|n| ports(&there, n)), [vec![80], vec![80]]);
-    let publishers = |n| there.service(&service(n)).map(|service| service.publishers.len());
+    assert_eq!(execute(&mut remote, moved), Reply::Purged { next: None, over_limit: 0, kept: 1 });
+    assert_eq!([1, 2].map(|n| ports(&remote, n)), [vec![80], vec![80]]);
+    let publishers = |n| remote.service(&service(n)).map(|service| service.publishers.len());
     assert_eq!([1, 2].map(publishers), [Some(1), Some(1)]);
 }
 
 #[test]
 fn services_that_lose_more_than_half_are_counted() {
-    let (mut here, mut there) = (node(), node());
+    let (mut local, mut remote) = (node(), node());
     for number in [1, 2, 3] {
-        publish(&mut here, number, number, 80);
+        publish(&mut local, number, number, 80);
     }
-    publish(&mut there, 3, 3, 81);
-    apply(&mut there, changes(&mut here));
-    let forgotten =
-        execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
-    assert_eq!(forgotten, Reply::Purged { next: None, over_limit: 2, kept: 0 });
+    publish(&mut remote, 3, 3, 81);
+    apply(&mut remote, changes(&mut local));
+    let purged =
+        execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
+    assert_eq!(purged, Reply::Purged { next: None, over_limit: 2, kept: 0 });
 }
 
 #[test]
 fn replicated_change_notifies_subscriber() {
-    let (mut here, mut there) = (node(), node());
-    publish(&mut here, 1, 1, 80);
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
     let waiter = Waiter::no_reply(Home(Core(0)));
     let filter = Box::new(crate::naming::view::Filter::all());
-    there.handle(now(0), Core(0), CoreRequest::Subscribe { waiter, service: service(1), filter });
-    apply(&mut there, changes(&mut here));
+    remote.handle(now(0), Core(0), CoreRequest::Subscribe { waiter, service: service(1), filter });
+    apply(&mut remote, changes(&mut local));
     let (mut out, mut credit) = (Vec::new(), crate::owner::SendCredit::unbounded(1));
-    there.drain(now(1), &mut credit, &mut out);
+    remote.drain(now(1), &mut credit, &mut out);
     let notified = out.iter().any(|effect| {
         matches!(effect, Effect::CoreReply { core_reply: CoreReply::Changed { .. }, .. })
     });
@@ -190,37 +193,39 @@ fn replicated_change_notifies_subscriber() {
 /// An HTTP client sends its calls to any node; only one node executes them.
 #[test]
 fn call_is_forwarded_to_responsible_node() {
-    let (mut here, mut there) = (node(), node());
-    let members = |own: u64| Request::Members(Members { local: own, nodes: vec![1, 2] });
-    execute(&mut here, members(1));
-    execute(&mut there, members(2));
+    let (mut node1, mut node2) = (node(), node());
+    let members = |local: u64| Request::Members(Members { local, nodes: vec![1, 2] });
+    execute(&mut node1, members(1));
+    execute(&mut node2, members(2));
     let waiter = Waiter::for_ticket(Home(Core(0)), 5);
-    let beat = |port: i32| {
+    let heartbeat = |port: i32| {
         let address = InstanceAddr { ip: "a".into(), port, cluster: "".into() };
         CheckedCall::Heartbeat { service: service(1), address, register: None }
     };
-    let port = (0..).find(|port| here.forward(Core(0), waiter, &beat(*port))).unwrap();
-    assert!(!there.forward(Core(0), waiter, &beat(port)), "it is its own");
+    let port = (0..).find(|port| node1.forward(Core(0), waiter, &heartbeat(*port))).unwrap();
+    assert!(!node2.forward(Core(0), waiter, &heartbeat(port)), "it is its own");
     let mut out = Vec::new();
-    assert!(here.distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
-    here.drain_distro(now(0), &mut out);
-    let Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { answer, .. }, .. }) = out.pop()
+    assert!(node1.distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
+    node1.drain_distro(now(0), &mut out);
+    let Some(Effect::CoreReply {
+        core_reply: CoreReply::ApiReply { result: response, .. }, ..
+    }) = out.pop()
     else {
         panic!("{out:?}")
     };
-    let CallResult::Distro(changes) = answer else { panic!("{answer:?}") };
+    let CallResult::Distro(changes) = response else { panic!("{response:?}") };
     let Reply::Changes { calls, .. } = *changes else { panic!("{changes:?}") };
-    let [handover] = &calls[..] else { panic!("{calls:?}") };
-    assert_eq!(handover.to, 2);
-    let Reply::Executed { response: answer } =
-        execute(&mut there, Request::Execute { from: 1, call: handover.bytes.clone() })
+    let [forwarded] = &calls[..] else { panic!("{calls:?}") };
+    assert_eq!(forwarded.to, 2);
+    let Reply::Executed { response } =
+        execute(&mut node2, Request::Execute { from: 1, call: forwarded.bytes.clone() })
     else {
         panic!("a call is carried out")
     };
-    let answered = Request::CallResponse { call: handover.call, response: Some(answer) };
-    here.distro(now(0), Core(0), waiter, answered, &mut out);
-    let answer = CoreReply::ApiReply { waiter, answer: CallResult::UnknownInstance };
-    assert_eq!(out, [Effect::CoreReply { to: Home(Core(0)), core_reply: answer }]);
+    let answered = Request::CallResponse { call: forwarded.call, response: Some(response) };
+    node1.distro(now(0), Core(0), waiter, answered, &mut out);
+    let response = CoreReply::ApiReply { waiter, result: CallResult::UnknownInstance };
+    assert_eq!(out, [Effect::CoreReply { to: Home(Core(0)), core_reply: response }]);
 }
 
 #[test]
@@ -245,29 +250,29 @@ fn registration_replaces_instance_from_previous_run() {
 /// A node dies and another one takes over its clients, whose heartbeats continue.
 #[test]
 fn heartbeat_is_accepted_after_failover() {
-    let (mut here, mut there) = (node(), node());
+    let (mut local, mut remote) = (node(), node());
     let key = service(1);
     let instance = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
     let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now(0));
     let register =
         CheckedCall::Register { service: key.clone(), host, timeouts: HeartbeatTimes::DEFAULT };
-    assert_eq!(here.execute(now(0), register), CallResult::Done);
-    publish(&mut here, 1, 1, 81);
-    let beat = |port: i32| {
+    assert_eq!(local.execute(now(0), register), CallResult::Done);
+    publish(&mut local, 1, 1, 81);
+    let heartbeat = |port: i32| {
         let address = InstanceAddr { ip: "10.0.0.1".into(), port, cluster: "".into() };
         let older = Instance { healthy: false, ..instance.clone() };
         let older = Host::new(&older, &key, &mut IdGenerator::new(Core(0)), now(0));
         let register = (port == 80).then_some((older, HeartbeatTimes::DEFAULT));
         CheckedCall::Heartbeat { service: key.clone(), address, register }
     };
-    assert_eq!(there.execute(now(1), beat(81)), CallResult::UnknownInstance);
-    apply(&mut there, changes(&mut here));
-    assert!(matches!(there.execute(now(1), beat(80)), CallResult::Heartbeat { .. }));
-    let unknown = there.execute(now(1), beat(81));
+    assert_eq!(remote.execute(now(1), heartbeat(81)), CallResult::UnknownInstance);
+    apply(&mut remote, changes(&mut local));
+    assert!(matches!(remote.execute(now(1), heartbeat(80)), CallResult::Heartbeat { .. }));
+    let unknown = remote.execute(now(1), heartbeat(81));
     assert_eq!(unknown, CallResult::UnknownInstance, "that one lives by its connection");
-    execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
-    assert_eq!(ports(&there, 1), [80], "it is this node's now");
-    let own = there.services.get(there.services.find(&key).unwrap()).unwrap();
+    execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
+    assert_eq!(ports(&remote, 1), [80], "it is this node's now");
+    let own = remote.services.get(remote.services.find(&key).unwrap()).unwrap();
     assert!(own.hosts().all(|host| host.healthy()), "as it was registered last");
 }
 
@@ -280,23 +285,23 @@ fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
 }
 
 #[test]
-fn silent_http_clients_of_a_departed_node_expire_unless_they_used_only_that_node() {
-    let (mut here, mut there) = (node(), node());
-    register_over_http(&mut here, 80, Route::DIRECT);
-    register_over_http(&mut here, 81, Route::via(7));
-    register_over_http(&mut here, 82, Route::ROAMING);
-    publish(&mut here, 1, 1, 83);
-    apply(&mut there, changes(&mut here));
-    execute(&mut there, Request::Departed { peer: PEER, is_departed: true });
-    for (silence_ms, expected) in [(14_999, vec![80, 81, 82, 83]), (15_000, vec![80, 83])] {
-        let part = PurgeScope::Idle { idle_ms: silence_ms };
-        execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: part });
-        assert_eq!(HashSet::<i32>::from_iter(ports(&there, 1)), HashSet::from_iter(expected));
+fn idle_http_clients_of_departed_node_expire_unless_direct() {
+    let (mut local, mut remote) = (node(), node());
+    register_over_http(&mut local, 80, Route::DIRECT);
+    register_over_http(&mut local, 81, Route::via(7));
+    register_over_http(&mut local, 82, Route::ROAMING);
+    publish(&mut local, 1, 1, 83);
+    apply(&mut remote, changes(&mut local));
+    execute(&mut remote, Request::Departed { peer: PEER, is_departed: true });
+    for (idle_ms, expected) in [(14_999, vec![80, 81, 82, 83]), (15_000, vec![80, 83])] {
+        let scope = PurgeScope::Idle { idle_ms };
+        execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope });
+        assert_eq!(HashSet::<i32>::from_iter(ports(&remote, 1)), HashSet::from_iter(expected));
     }
 }
 
 #[test]
-fn an_isolated_node_lists_a_silent_http_client_without_replicating_it() {
+fn isolated_node_lists_idle_http_client_without_replicating_it() {
     let (mut isolated, mut quorum) = (node(), node());
     let conditions = Conditions { visibility: Visibility::Isolated, retention_ms: 0 };
     let reachability = Reachability { conditions, ..Reachability::default() };
@@ -336,7 +341,7 @@ fn a_stall_restarts_the_period_before_a_cleanup() {
 }
 
 #[test]
-fn a_starting_node_raises_its_services_to_a_revision_from_a_wrong_clock() {
+fn starting_node_adopts_revision_from_peer_with_fast_clock() {
     let mut starting = node();
     publish(&mut starting, 1, 1, 80);
     let revision = now(8 * 3_600_000).unix_ms;
@@ -360,19 +365,19 @@ fn saved(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
 /// Older releases load the file without compacting it, and must get the same instances.
 #[test]
 fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
-    let (mut here, mut peer) = (node(), node());
+    let (mut local, mut peer) = (node(), node());
     let snapshot = |owner: &mut OwnerState| saved(owner, |from| Request::Published { from });
-    (0..4).for_each(|n| publish(&mut here, n, 0, 1));
-    let mut file = snapshot(&mut here);
+    (0..4).for_each(|n| publish(&mut local, n, 0, 1));
+    let mut file = snapshot(&mut local);
     for step in 0..2_000 {
         let random = crate::key::mix(step);
         let (n, slot) = (random as u32 % 4, (random >> 8) as u32 % 8);
         match (random >> 16) % 6 {
-            0 | 1 => publish(&mut here, n, slot, 2 + step as i64),
-            2 => withdraw(&mut here, n, slot),
+            0 | 1 => publish(&mut local, n, slot, 2 + step as i64),
+            2 => withdraw(&mut local, n, slot),
             3 => {
-                let cx = &mut context!(here, now(0));
-                here.retention.retain(
+                let cx = &mut context!(local, now(0));
+                local.retention.retain(
                     cx,
                     &service(n),
                     client(slot),
@@ -381,13 +386,13 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
             }
             4 => {
                 publish(&mut peer, n, slot, 10_000 + step as i64);
-                apply(&mut here, changes(&mut peer));
+                apply(&mut local, changes(&mut peer));
             }
-            _ => file.extend(saved(&mut here, |_| Request::Edits)),
+            _ => file.extend(saved(&mut local, |_| Request::Edits)),
         }
     }
-    file.extend(saved(&mut here, |_| Request::Edits));
-    let (mut compacted, mut expected) = (unsaved::compact(&file), snapshot(&mut here));
+    file.extend(saved(&mut local, |_| Request::Edits));
+    let (mut compacted, mut expected) = (unsaved::compact(&file), snapshot(&mut local));
     compacted.sort();
     expected.sort();
     assert_eq!(compacted, expected);
@@ -396,19 +401,19 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     execute(&mut older, Request::Apply { peer: Peer::EARLIER, items: file, digests: None });
     for n in 0..4 {
         let [loaded, live] =
-            [&older, &here].map(|owner| HashSet::<i32>::from_iter(ports(owner, n)));
+            [&older, &local].map(|owner| HashSet::<i32>::from_iter(ports(owner, n)));
         assert_eq!(loaded, live);
     }
 }
 
 #[test]
 fn too_many_unsaved_changes_require_a_snapshot() {
-    let mut here = node();
-    assert_eq!(execute(&mut here, Request::Edits), Reply::Done);
+    let mut local = node();
+    assert_eq!(execute(&mut local, Request::Edits), Reply::Done);
     for (changes, is_recorded) in [(UNSAVED_CHANGES_MIN + 1, false), (UNSAVED_CHANGES_MIN, true)] {
-        execute(&mut here, Request::Published { from: 0 });
-        (1..=changes).for_each(|port| publish(&mut here, 1, 1, port as i64));
-        match execute(&mut here, Request::Edits) {
+        execute(&mut local, Request::Published { from: 0 });
+        (1..=changes).for_each(|port| publish(&mut local, 1, 1, port as i64));
+        match execute(&mut local, Request::Edits) {
             Reply::Slots { items, next: None } => assert!(is_recorded && items.len() == 1),
             other => assert!(!is_recorded && other == Reply::Done, "{other:?}"),
         }

@@ -56,11 +56,11 @@ impl Fixture {
         tables.set_ready();
         owner.set_tables(tables);
         let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 };
-        let nowhere = Position { journal: 0, number: 0 };
-        let mut fixture = Self { owner, log, now, position: nowhere };
-        let begun = fixture.read(None).expect("where the journal ends");
-        assert_eq!((begun.events.len(), begun.is_lost), (0, false));
-        fixture.position = begun.next;
+        let unset = Position { journal: 0, number: 0 };
+        let mut fixture = Self { owner, log, now, position: unset };
+        let first = fixture.read(None).expect("where the journal ends");
+        assert_eq!((first.events.len(), first.is_lost), (0, false));
+        fixture.position = first.next;
         fixture
     }
 
@@ -73,13 +73,14 @@ impl Fixture {
     /// The events since the last call: kind, port or name, cause or author.
     fn new_events(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
-            let gone = self.owner.events().read(self.now, (SELF, READER), Inspection::CancelEvents);
-            assert_eq!(gone, Some(CoreReply::Confirmed));
+            let cancelled =
+                self.owner.events().read(self.now, (SELF, READER), Inspection::CancelEvents);
+            assert_eq!(cancelled, Some(CoreReply::Confirmed));
             self.owner.drain(self.now, &mut SendCredit::unbounded(1), &mut Vec::new());
             return Vec::new();
         };
         self.position = page.next;
-        let of = |event: &Arc<Event>| match &event.subject {
+        let summarize = |event: &Arc<Event>| match &event.subject {
             Subject::Instance { host, cause, .. } => {
                 (event.kind, host.port().to_string(), format!("{cause:?}"))
             }
@@ -87,7 +88,7 @@ impl Fixture {
                 (event.kind, key.name().data_id.to_owned(), author.user.to_string())
             }
         };
-        page.events.iter().map(of).collect()
+        page.events.iter().map(summarize).collect()
     }
 
     fn publish(&mut self, waiter: Waiter, hosts: &[Host]) {
@@ -117,7 +118,7 @@ impl Fixture {
 }
 
 fn page_of(reply: CoreReply) -> EventPage {
-    let CoreReply::ApiReply { answer: CallResult::InspectionReply(reply), .. } = reply else {
+    let CoreReply::ApiReply { result: CallResult::InspectionReply(reply), .. } = reply else {
         panic!("{reply:?}")
     };
     match *reply {
@@ -127,7 +128,7 @@ fn page_of(reply: CoreReply) -> EventPage {
 }
 
 fn events(all: &[(Kind, &str, &str)]) -> Vec<(Kind, String, String)> {
-    all.iter().map(|(kind, what, why)| (*kind, (*what).into(), (*why).into())).collect()
+    all.iter().map(|(kind, subject, cause)| (*kind, (*subject).into(), (*cause).into())).collect()
 }
 
 #[test]
@@ -180,14 +181,14 @@ fn persistent_instance_events_come_from_raft_log() {
     fixture.apply(&[&approved.command]);
     assert_eq!(fixture.new_events(), events(&[(Kind::Registered, "80", "Request")]));
     let service = key();
-    let flip = HealthChange {
+    let health = HealthChange {
         service: ServiceRef::from_key(&service),
         ip: "10.0.0.1",
         port: 80,
         healthy: false,
         seen: fixture.log.revision(),
     };
-    let list = HealthChange::list(std::iter::once(flip));
+    let list = HealthChange::list(std::iter::once(health));
     let change =
         crate::durable::naming::NamingChange::SetHealth { changes: HealthChanges::new(&list) };
     fixture.apply(&[&Command::Naming(change).encode()]);
@@ -234,7 +235,7 @@ fn config_events_include_author() {
 fn journal_is_dropped_without_readers() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.new_events(), []);
-    fixture.now.tick_ms += 10 * crate::limits::JOURNAL_KEPT_MS;
+    fixture.now.tick_ms += 10 * crate::limits::JOURNAL_RETENTION_MS;
     fixture.owner.tick(fixture.now);
     fixture.publish(client(1, 5), &[host(80, 1.0)]);
     assert!(fixture.owner.events().journal.is_none());

@@ -17,12 +17,9 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// A change to the set of checked instances.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckChange {
-    /// New or changed.
     Put(CheckTarget),
-    /// Deregistered.
     Removed { ip: Box<str>, port: i32 },
 }
 
@@ -32,9 +29,9 @@ impl HealthChecks {
         let mut checks = VecDeque::new();
         for id in services.ids() {
             let Some(service) = services.get(id) else { continue };
-            let is_kept = service.has_persistent();
-            if let Some(logged) = service.replicated.as_mut().filter(|_| is_kept) {
-                logged.check_queued = true;
+            let has_persistent = service.has_persistent();
+            if let Some(part) = service.replicated.as_mut().filter(|_| has_persistent) {
+                part.check_queued = true;
                 checks.push_back(id);
             }
         }
@@ -63,10 +60,10 @@ impl HealthChecks {
     }
 
     pub fn queue_check(&mut self, id: ServiceId, service: &mut Service) {
-        let (Some(checks), Some(logged)) = (&mut self.changed, &mut service.replicated) else {
+        let (Some(checks), Some(part)) = (&mut self.changed, &mut service.replicated) else {
             return;
         };
-        if !std::mem::replace(&mut logged.check_queued, true) {
+        if !std::mem::replace(&mut part.check_queued, true) {
             checks.push_back(id);
         }
     }

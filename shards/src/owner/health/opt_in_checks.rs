@@ -42,7 +42,7 @@ fn is_local(publisher: ClientKey) -> bool {
 /// Whether any local client has an instance at this address that has opted in.
 fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
     let is_match = |host: &Host| host.opts_in_to_checks() && host.is_at(ip, port);
-    let mut all = service.publishers.from(0);
+    let mut all = service.publishers.iter_from(0);
     all.any(|(_, client, publication)| is_local(client) && publication.hosts().iter().any(is_match))
 }
 
@@ -81,7 +81,7 @@ impl HealthChecks {
             self.checks.remove(&key, ip, *port);
         }
         for (ip, port, check_port, grpc_service) in targets {
-            let subject = CheckedInstance {
+            let instance = CheckedInstance {
                 service: &key,
                 ip: &ip,
                 port,
@@ -91,12 +91,11 @@ impl HealthChecks {
                 revision: CLIENT_REVISION,
             };
             // Beyond the limit an instance is not checked.
-            self.with_checks(now, env, wheel, |checks, context| checks.put(&subject, context));
+            self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
         }
     }
 }
 
-/// Applies the result of a check.
 pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &ClientCheckResult) {
     let ClientCheckResult { service, ip, port, status } = result;
     for (id, client) in publishers_at(services, service, ip, *port) {
@@ -113,7 +112,8 @@ fn publishers_at(
     port: i32,
 ) -> Vec<(ServiceId, ClientKey)> {
     let Some(id) = services.find(key) else { return Vec::new() };
-    let publishers = services.peek(id).into_iter().flat_map(|service| service.publishers.from(0));
+    let publishers =
+        services.peek(id).into_iter().flat_map(|service| service.publishers.iter_from(0));
     let local = publishers.filter(|(_, client, _)| is_local(*client));
     let matching = local
         .filter(|(.., publication)| publication.hosts().iter().any(|host| host.is_at(ip, port)));

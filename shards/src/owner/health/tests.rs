@@ -115,7 +115,7 @@ impl Fixture {
     /// The replicated health of each instance.
     fn health(&mut self) -> Vec<bool> {
         let entry = self.owner.env.tables.services().get(&key()).expect("the service");
-        entry.instances.iter().map(|kept| kept.host.healthy()).collect()
+        entry.instances.iter().map(|instance| instance.host.healthy()).collect()
     }
 }
 
@@ -171,7 +171,7 @@ fn cluster_settings_select_the_probe() {
     fixture.cluster(r#"{"type":"MYSQL","user":"me","pwd":"p","cmd":"select 1"}"#);
     let check = fixture.next_probes(10_000).remove(0);
     assert!(
-        matches!(&check.probe, Probe::Query(of) if (&*of.user, &*of.command) == ("me", "select 1"))
+        matches!(&check.probe, Probe::Query(query) if (&*query.user, &*query.command) == ("me", "select 1"))
     );
     // A checker that older versions accepted.
     fixture.cluster(r#"{"type":"MYSQL","user":"me"}"#);

@@ -29,14 +29,14 @@ impl Fixture {
         self.heartbeats.insert(address, registered, true, times, now_ms, &mut self.wheel).unwrap()
     }
 
-    /// Advances the clock to `end_ms`. Returns the consequences: time, publisher key, verdict.
+    /// Advances the clock to `end_ms`. Returns each timeout: time, publisher key, action.
     fn pass(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
         let mut all = Vec::new();
         while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end_ms) {
             while let Some((timer, tick)) = self.wheel.next_due(next) {
                 let Timer::Heartbeat(at) = timer else { panic!("{timer:?}") };
-                let silent = self.heartbeats.due(at, tick, next, &mut self.wheel);
-                all.extend(silent.map(|silent| (next, silent.publisher, silent.action)));
+                let missed = self.heartbeats.due(at, tick, next, &mut self.wheel);
+                all.extend(missed.map(|missed| (next, missed.publisher, missed.action)));
             }
         }
         all
@@ -60,10 +60,10 @@ fn missed_heartbeats_mark_unhealthy_then_remove_never_early() {
         let publisher = bench.heartbeats.publisher(at);
         let seen = bench.pass(200_000);
         assert_eq!(seen.len(), expected.len(), "{seen:?}");
-        for ((when, key, verdict), (after, wanted)) in seen.into_iter().zip(expected) {
-            assert_eq!((key, verdict), (publisher, wanted));
-            let silence = when - 1_000;
-            assert!(silence > after && silence <= after + ROUND_MS + 16, "{silence} {after}");
+        for ((at_ms, key, action), (after, expected_action)) in seen.into_iter().zip(expected) {
+            assert_eq!((key, action), (publisher, expected_action));
+            let idle_ms = at_ms - 1_000;
+            assert!(idle_ms > after && idle_ms <= after + ROUND_MS + 16, "{idle_ms} {after}");
         }
         assert!(bench.heartbeats.is_empty() && bench.heartbeats.index.is_empty());
     }
@@ -83,8 +83,8 @@ fn heartbeats_keep_alive_and_restore_health() {
     assert!(bench.heartbeats.heartbeat(at, 115_000, &mut bench.wheel), "was unhealthy");
     assert!(!bench.heartbeats.heartbeat(at, 115_001, &mut bench.wheel));
     assert_eq!(bench.pass(130_000), []);
-    let verdicts: Vec<_> = bench.pass(200_000).into_iter().map(|seen| seen.2).collect();
-    assert_eq!(verdicts, [TimeoutAction::Unhealthy, TimeoutAction::Remove]);
+    let actions: Vec<_> = bench.pass(200_000).into_iter().map(|seen| seen.2).collect();
+    assert_eq!(actions, [TimeoutAction::Unhealthy, TimeoutAction::Remove]);
 }
 
 #[test]
@@ -113,9 +113,9 @@ fn shorter_timeouts_apply_immediately_and_removed_record_never_fires() {
 
 #[test]
 fn timeouts_are_clamped() {
-    let beats =
+    let heartbeat_times =
         |interval_ms, timeout_ms, delete_ms| HeartbeatTimes { interval_ms, timeout_ms, delete_ms };
-    let times = Timeouts::new(beats(i64::MAX, -1, 600_000), 180_000);
+    let times = Timeouts::new(heartbeat_times(i64::MAX, -1, 600_000), 180_000);
     assert_eq!(times, Timeouts { interval: u32::MAX, timeout: 0, delete: 180_000 });
     assert_eq!(times.without_expiry(180_000).delete, 180_000);
     assert_eq!(Timeouts::new(HeartbeatTimes::DEFAULT, 180_000), DEFAULT);

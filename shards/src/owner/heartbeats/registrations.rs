@@ -23,13 +23,16 @@ fn registrations<'a>(
 ) -> impl Iterator<Item = (Option<Registration>, ClientKey, &'a Host)> {
     let address = address_hash(ip, port);
     let is_small = service.publishers.len() <= REPLACED_SEARCHED_MAX;
-    let all = service.publishers.from(0).take_while(move |_| is_small);
+    let all = service.publishers.iter_from(0).take_while(move |_| is_small);
     all.filter(|(_, client, _)| client.uses_heartbeats()).filter_map(
         move |(_, client, publication)| {
-            let of = Registration::from_client(client);
-            let host =
-                of.is_none_or(|of| of.may_match(address)).then(|| publication.hosts().first());
-            host.flatten().filter(|host| host.is_at(ip, port)).map(|host| (of, client, host))
+            let registration = Registration::from_client(client);
+            let host = registration
+                .is_none_or(|registration| registration.may_match(address))
+                .then(|| publication.hosts().first());
+            host.flatten()
+                .filter(|host| host.is_at(ip, port))
+                .map(|host| (registration, client, host))
         },
     )
 }
@@ -47,9 +50,11 @@ impl Heartbeats {
             return self.registration_at(cx, cx.now.unix_ms, key, ip, port);
         };
         let service = cx.services.service(key);
-        let known = service.into_iter().flat_map(|service| registrations(service, ip, port));
-        let known = known.filter_map(|(of, ..)| of).chain(self.tombstones.last(key, ip, port));
-        let next_ms = known.map(|of| of.at_ms() + 1).max();
+        let existing = service.into_iter().flat_map(|service| registrations(service, ip, port));
+        let existing = existing
+            .filter_map(|(registration, ..)| registration)
+            .chain(self.tombstones.last(key, ip, port));
+        let next_ms = existing.map(|registration| registration.at_ms() + 1).max();
         self.registration_at(cx, distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)), key, ip, port)
     }
 
@@ -77,8 +82,8 @@ impl Heartbeats {
     ) -> Registration {
         let node = cx.env.members.as_ref().map_or(0, |members| members.local);
         let service = cx.services.service(key);
-        let is_free = |of: &Registration| {
-            service.is_none_or(|service| service.publishers.get(of.client()).is_none())
+        let is_free = |registration: &Registration| {
+            service.is_none_or(|service| service.publishers.get(registration.client()).is_none())
         };
         let mut all = (at_ms..).map(|at_ms| Registration::new(at_ms, ip, port, node));
         all.find(is_free).expect("more times than instances")
@@ -95,13 +100,13 @@ impl Heartbeats {
     ) -> Option<(Host, HeartbeatTimes, Registration)> {
         cx.services.exchange()?;
         let service = cx.services.peek(cx.services.find(key)?)?;
-        let there = registrations(service, &address.ip, address.port);
-        let there = there.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
-        let (of, _, host) = there.max_by_key(|(of, ..)| *of)?;
+        let remote = registrations(service, &address.ip, address.port);
+        let remote = remote.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
+        let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
         let (ip, port) = (&address.ip, address.port);
-        let registration = match of {
+        let registration = match latest {
             // Just after the registration that it copies, and before the client's next one.
-            Some(of) => self.registration_at(cx, of.at_ms() + 1, key, ip, port),
+            Some(latest) => self.registration_at(cx, latest.at_ms() + 1, key, ip, port),
             None => self.new_registration(cx, key, ip, port),
         };
         Some((host.clone().into_ephemeral(), host.heartbeat_times(), registration))
@@ -117,7 +122,7 @@ impl Heartbeats {
     }
 
     /// Whether a remote client's registration is the latest one known for its address. If so, the
-    /// caller removes earlier ones with [`Self::remove_earlier`].
+    /// caller removes earlier ones with [`Self::replace_earlier`].
     pub fn is_latest(
         &mut self,
         cx: &mut Context<'_>,
@@ -149,9 +154,11 @@ impl Heartbeats {
             return true;
         }
         // A copy that no node owns will expire, so it must not keep out an equal instance.
-        let is_copy = |other: ClientKey, of: &Host| other.is_from(Peer::MOVING) && of == host;
-        let mut known = registrations(service, ip, port);
-        known.all(|(at, other, of)| at <= Some(registration) || is_copy(other, of))
+        let is_copy =
+            |other: ClientKey, other_host: &Host| other.is_from(Peer::MOVING) && other_host == host;
+        let mut existing = registrations(service, ip, port);
+        existing
+            .all(|(at, other, other_host)| at <= Some(registration) || is_copy(other, other_host))
     }
 
     /// A client has registered: removes earlier registrations of its address.
@@ -183,13 +190,14 @@ impl Heartbeats {
         (ip, port): (&str, i32),
         than: Registration,
     ) {
-        let own = self.table.find(id, ip, port);
-        if own.is_some_and(|at| self.table.registered(at) < than) {
+        let local = self.table.find(id, ip, port);
+        if local.is_some_and(|at| self.table.registered(at) < than) {
             self.remove_local(cx, id, ip, port);
         }
         let Some(service) = cx.services.peek(id) else { return };
-        let others = registrations(service, ip, port).filter(|(of, client, _)| {
-            matches!(client, ClientKey::Remote { .. }) && of.is_some_and(|of| of < than)
+        let others = registrations(service, ip, port).filter(|(registration, client, _)| {
+            matches!(client, ClientKey::Remote { .. })
+                && registration.is_some_and(|registration| registration < than)
         });
         for client in others.map(|(_, client, _)| client).collect::<Vec<_>>() {
             cx.take(id, client, Cause::Node);

@@ -42,8 +42,8 @@ fn reader_gets_events_after_its_position() {
     journal.write(event("a", 1));
     journal.write(event("b", 2));
     assert!(journal.is_due());
-    let answers = journal.take_replies(0);
-    let [(Core(0), READER, page)] = &answers[..] else { panic!("{answers:?}") };
+    let replies = journal.take_replies(0);
+    let [(Core(0), READER, page)] = &replies[..] else { panic!("{replies:?}") };
     assert_eq!(names(page), ["1", "2"]);
     let only = EventFilter { namespaces: vec!["b".into()], kinds: vec![] };
     let again = read(&mut journal, EventRead { after: Some(first.next), filter: only });
@@ -63,8 +63,8 @@ fn filtered_events_advance_the_position() {
     while journal.is_due() {
         assert_eq!(journal.take_replies(0), []);
     }
-    let answers = journal.take_replies(JOURNAL_HOLD_MS);
-    let [(.., page)] = &answers[..] else { panic!("{answers:?}") };
+    let replies = journal.take_replies(JOURNAL_HOLD_MS);
+    let [(.., page)] = &replies[..] else { panic!("{replies:?}") };
     assert_eq!((page.next, page.is_lost, names(page).len()), (journal.end(), false, 0));
 }
 
@@ -80,13 +80,13 @@ fn slow_reader_is_notified_and_resumes_at_end() {
     let page = read(&mut journal, after(second)).expect("an answer");
     assert_eq!((page.is_lost, page.events.len()), (false, INSPECTION_ROWS_MAX));
     // Positions from another run or node, or that never existed.
-    for strange in [Position { journal: 2, number: 1 }, Position { number: u64::MAX, ..start }] {
-        assert!(read(&mut journal, after(strange)).expect("an answer").is_lost, "{strange:?}");
+    for invalid in [Position { journal: 2, number: 1 }, Position { number: u64::MAX, ..start }] {
+        assert!(read(&mut journal, after(invalid)).expect("an answer").is_lost, "{invalid:?}");
     }
 }
 
 #[test]
-fn bytes_are_limited_too() {
+fn journal_size_in_bytes_is_limited() {
     let mut journal = Journal::new(1);
     for number in 0..100 {
         let mut large = event("a", number);
@@ -109,9 +109,9 @@ fn readers_are_limited_and_cancel_frees_a_slot() {
     }
     assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Err(ReaderLimitError));
     journal.cancel(waiter(3));
-    let answered: Vec<_> =
+    let completed: Vec<_> =
         journal.take_replies(0).into_iter().map(|(_, waiter, _)| waiter).collect();
-    assert_eq!(answered, [waiter(3)]);
+    assert_eq!(completed, [waiter(3)]);
     assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Ok(None));
 }
 
@@ -120,8 +120,8 @@ fn journal_without_readers_expires() {
     let mut journal = Journal::new(1);
     let end = journal.end();
     assert_eq!(read(&mut journal, after(end)), None);
-    assert!(journal.tick(10 * JOURNAL_KEPT_MS), "somebody waits");
+    assert!(journal.tick(10 * JOURNAL_RETENTION_MS), "somebody waits");
     assert_eq!(journal.take_replies(JOURNAL_HOLD_MS).len(), 1);
-    assert!(journal.tick(JOURNAL_KEPT_MS - 1));
-    assert!(!journal.tick(JOURNAL_KEPT_MS));
+    assert!(journal.tick(JOURNAL_RETENTION_MS - 1));
+    assert!(!journal.tick(JOURNAL_RETENTION_MS));
 }

@@ -28,9 +28,9 @@ impl Pollers {
         if cx.env.tables.budget().admit_watches(0, 1).is_err() {
             return;
         }
-        let lived_ms = cx.run_time_ms();
+        let run_time_ms = cx.run_time_ms();
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
-        match self.add(id, poller, filter, lived_ms, cx.wheel) {
+        match self.add(id, poller, filter, run_time_ms, cx.wheel) {
             AddOutcome::New(at) => service.pollers.get_or_insert_default().0.push(at),
             AddOutcome::Existing => {}
             AddOutcome::Full => cx.services.remove_idle(id),

@@ -141,7 +141,7 @@ fn unacknowledged_limit_holds_at_any_change_rate() {
             }
         }
         assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX), "every {every_ms} ms");
-        assert_eq!(fixture.pollers.given_up, u64::from(every_ms < 9_000), "every {every_ms} ms");
+        assert_eq!(fixture.pollers.dropped, u64::from(every_ms < 9_000), "every {every_ms} ms");
     }
 }
 
@@ -158,13 +158,13 @@ fn unacknowledged_datagram_is_retried_then_dropped() {
         }
     }
     assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX));
-    assert_eq!((fixture.ended.len(), fixture.pollers.given_up), (1, 1));
+    assert_eq!((fixture.ended.len(), fixture.pollers.dropped), (1, 1));
     assert!(fixture.pollers.is_empty() && fixture.pollers.by_address.is_empty());
     assert!(matches!(fixture.poll(A), AddOutcome::New(_)), "asked again by HTTP");
 }
 
 #[test]
-fn many_changes_send_no_more_without_acks_than_the_bound() {
+fn unacknowledged_datagrams_are_bounded_under_many_changes() {
     let mut bench = Fixture::new();
     let at = bench.poller();
     let mut sent = bench.send().len();
@@ -175,11 +175,11 @@ fn many_changes_send_no_more_without_acks_than_the_bound() {
         sent += bench.advance(100).len() + bench.send().len();
     }
     assert!(sent <= usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX), "{sent}");
-    assert_eq!(bench.pollers.given_up, 1);
+    assert_eq!(bench.pollers.dropped, 1);
 }
 
 #[test]
-fn only_the_right_ack_from_the_right_address_counts() {
+fn ack_must_match_address_and_number() {
     let mut bench = Fixture::new();
     bench.poller();
     let number = bench.send()[0];
@@ -207,7 +207,7 @@ fn idle_poller_is_removed() {
     fixture.poll(B);
     assert_eq!(fixture.advance(15_000), [0; 0]);
     assert_eq!((fixture.ended.len(), fixture.pollers.len()), (1, 1));
-    // The number may be reused while the queue still contains it.
+    // The index may be reused while the queue still contains it.
     fixture.now_ms += 1;
     assert_eq!(fixture.poller(), at);
     assert_eq!(fixture.send().len(), 1);

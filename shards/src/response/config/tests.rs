@@ -1,14 +1,14 @@
 use super::*;
 use crate::key::ConfigName;
 use crate::response::naming::FuzzySync;
-use nacre_proto::client::{Named, push, response};
+use nacre_proto::client::{NamedMessage, push, response};
 use serde_json::Value;
 
 fn json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
-fn read<M: Named>(body: &Body) -> M {
+fn read<M: NamedMessage>(body: &Body) -> M {
     assert_eq!(body.kind, M::NAME);
     serde_json::from_value(json(body)).unwrap()
 }
@@ -34,20 +34,20 @@ fn proposals_get_typed_responses() {
     let done = Ok(CommandReply::Done { revision: 1 });
     assert_eq!(proposed(Purpose::Publish, &done).kind, "ConfigPublishResponse");
     assert_eq!(proposed(Purpose::Remove, &done).kind, "ConfigRemoveResponse");
-    let refused = |code| Ok(CommandReply::rejected(code, "why"));
+    let rejected = |code| Ok(CommandReply::rejected(code, "why"));
     for (outcome, code) in [
-        (refused(Code::ResourceConflict), 500),
-        (refused(Code::GrayOverMaxVersion), 500),
-        (refused(Code::ContentTooLarge), 5034),
-        (refused(Code::ClusterQuotaReached), 5031),
+        (rejected(Code::ResourceConflict), 500),
+        (rejected(Code::GrayOverMaxVersion), 500),
+        (rejected(Code::ContentTooLarge), 5034),
+        (rejected(Code::ClusterQuotaReached), 5031),
         (Err(CommitError::Full), 503),
         (Err(CommitError::ReadOnly), 503),
     ] {
         let body = proposed(Purpose::Publish, &outcome);
-        let answer: response::ConfigPublishResponse = read(&body);
-        assert_eq!((answer.result_code, answer.error_code, answer.success), (500, code, false));
+        let parsed: response::ConfigPublishResponse = read(&body);
+        assert_eq!((parsed.result_code, parsed.error_code, parsed.success), (500, code, false));
         assert_eq!(body.error_code, code);
-        assert!(answer.message.is_some_and(|message| !message.is_empty()));
+        assert!(parsed.message.is_some_and(|message| !message.is_empty()));
     }
 }
 

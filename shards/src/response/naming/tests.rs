@@ -43,14 +43,14 @@ fn rebuild(kind: &str, sent: &Value) -> Option<Body> {
     let message = sent["message"].as_str().unwrap_or_default();
     if sent["success"] == false {
         let codes = (sent["resultCode"].as_i64().unwrap(), sent["errorCode"].as_i64().unwrap());
-        let refused = GrpcRejection {
+        let error = GrpcRejection {
             typed: kind != "ErrorResponse",
             result_code: codes.0 as i32,
             error_code: codes.1 as i32,
             message: message.to_owned().into(),
         };
         let kinds = Kind::ALL.into_iter().find(|known| known.response_kind() == kind);
-        return Some(rejection(&refused, kinds.unwrap()));
+        return Some(rejection_body(&error, kinds.unwrap()));
     }
     Some(match kind {
         "HealthCheckResponse" => health(),

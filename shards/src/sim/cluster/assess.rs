@@ -1,6 +1,6 @@
 //! Probes between nodes, from which each node assesses the cluster. They take no time.
 
-use crate::distro::assessment::{Inputs, Response, Voter};
+use crate::distro::assessment::{AssessmentInputs, ProbeResponse, Voter};
 use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::sim::cluster::node::Phase;
 use crate::sim::cluster::world::World;
@@ -12,22 +12,26 @@ impl World {
         let voter = |other: usize| {
             let is_cut =
                 self.links[host][other].is_cut(now_ms) || self.links[other][host].is_cut(now_ms);
-            let of = &self.hosts[other];
-            let peer = of.node.as_ref().filter(|_| !is_cut && now_ms >= of.stalled_until_ms);
+            let other_host = &self.hosts[other];
+            let peer = other_host
+                .node
+                .as_ref()
+                .filter(|_| !is_cut && now_ms >= other_host.stalled_until_ms);
             Voter {
-                node: of.id,
-                inbound: node.peers.inbound(of.id, peer.map(|peer| peer.run.incarnation)),
-                response: peer.map(|peer| Response {
-                    serves: matches!(peer.phase, Phase::Serves | Phase::Stops),
+                node: other_host.id,
+                inbound: node.peers.inbound(other_host.id, peer.map(|peer| peer.run.incarnation)),
+                response: peer.map(|peer| ProbeResponse {
+                    serves: matches!(peer.phase, Phase::Serving | Phase::Stopping),
                     report: Some(&peer.assessment.report),
                 }),
             }
         };
-        let voters: Vec<_> = (0..self.hosts.len()).filter(|of| *of != host).map(voter).collect();
+        let voters: Vec<_> =
+            (0..self.hosts.len()).filter(|other_host| *other_host != host).map(voter).collect();
         let responding = voters.iter().filter(|voter| voter.response.is_some()).count();
-        let inputs = Inputs {
+        let inputs = AssessmentInputs {
             node: node.run.node,
-            serves: matches!(node.phase, Phase::Serves | Phase::Stops),
+            serves: matches!(node.phase, Phase::Serving | Phase::Stopping),
             is_healthy: node.serves(),
             // Raft is not simulated: any node that reaches a majority could be the leader.
             leader: ((responding + 1) * 2 > self.hosts.len()).then_some(node.run.node),

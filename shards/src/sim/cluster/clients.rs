@@ -2,7 +2,7 @@
 //! redo them on the next node when they lose theirs.
 
 use crate::key::{Core, ServiceKey};
-use crate::sim::client::{Instance, Online, Op, Reaction, Wire};
+use crate::sim::client::{Instance, Op, Reaction, ServerMessage, Session};
 use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
@@ -19,16 +19,16 @@ pub struct Client {
     /// The node it always connects to, if it only watches.
     pub watches: Option<usize>,
     pub sdk: Sdk,
-    /// It is opening a connection that will replace the current one.
+    /// Whether it is opening a connection that will replace the current one.
     pub is_switching: bool,
     /// Until then it does not register again.
     redo_ms: u64,
     pub at: Option<NodeRun>,
-    pub online: Option<Online>,
+    pub online: Option<Session>,
     /// Differs for each connection.
     pub session: u64,
     last_call_ms: u64,
-    pub wants: BTreeMap<ServiceKey, Instance>,
+    pub desired: BTreeMap<ServiceKey, Instance>,
     pub subscriptions: BTreeSet<ServiceKey>,
     /// The instances that a node has confirmed, by service.
     confirmed: BTreeMap<ServiceKey, String>,
@@ -41,20 +41,20 @@ pub struct Client {
 
 impl Client {
     /// A client that always connects to this node, and subscribes to these services.
-    pub fn watching(host: usize, follows: BTreeSet<ServiceKey>) -> Self {
-        Self { watches: Some(host), subscriptions: follows, ..Self::default() }
+    pub fn watching(host: usize, services: BTreeSet<ServiceKey>) -> Self {
+        Self { watches: Some(host), subscriptions: services, ..Self::default() }
     }
 
     /// Subscribes to a service. If it was subscribed just before, its list may still be cached.
     fn subscribe(&mut self, service: ServiceKey) {
         let seen = self.online.as_ref().and_then(|online| online.seen.get(&service));
         if let Some(list) = seen.map(|seen| seen.list.clone()) {
-            self.arrive(&service, list);
+            self.on_list(&service, list);
         }
         self.subscriptions.insert(service);
     }
 
-    fn arrive(&mut self, service: &ServiceKey, list: List) {
+    fn on_list(&mut self, service: &ServiceKey, list: List) {
         let before = self.arrived.get(service);
         if before.is_none_or(|before| list.revision >= before.revision) {
             self.notified.insert(service.clone(), list.hosts.clone());
@@ -62,36 +62,37 @@ impl Client {
         self.arrived.insert(service.clone(), list);
     }
 
-    /// The next request that brings the node in line with what the client wants.
+    /// The next request that reconciles the node with the client's desired state.
     fn next_op(&self, now_ms: u64) -> Option<Op> {
         let online = self.online.as_ref()?;
-        let is_asked = |service: &ServiceKey| {
+        let is_pending = |service: &ServiceKey| {
             online.calls.values().any(|op| match op {
-                Op::Register(of, _) | Op::Deregister(of) => of == service,
-                Op::Subscribe(of, _) | Op::Unsubscribe(of) => of == service,
+                Op::Register(key, _) | Op::Deregister(key) => key == service,
+                Op::Subscribe(key, _) | Op::Unsubscribe(key) => key == service,
                 _ => false,
             })
         };
         let published = &online.expected.published;
-        for (service, instance) in &self.wants {
-            let is_there = published
-                .get(service)
-                .is_some_and(|there| there.iter().any(|there| there.text() == instance.text()));
-            if !is_there && !is_asked(service) && now_ms >= self.redo_ms {
+        for (service, instance) in &self.desired {
+            let is_published = published.get(service).is_some_and(|existing| {
+                existing.iter().any(|existing| existing.text() == instance.text())
+            });
+            if !is_published && !is_pending(service) && now_ms >= self.redo_ms {
                 return Some(Op::Register(service.clone(), instance.clone()));
             }
         }
-        let is_left = |service: &&ServiceKey| !self.wants.contains_key(*service);
-        if let Some(service) = published.keys().filter(is_left).find(|of| !is_asked(of)) {
+        let is_unwanted = |service: &&ServiceKey| !self.desired.contains_key(*service);
+        if let Some(service) = published.keys().filter(is_unwanted).find(|key| !is_pending(key)) {
             return Some(Op::Deregister(service.clone()));
         }
-        let follows = &online.expected.subscriptions;
-        let is_new = |service: &&ServiceKey| !follows.contains_key(*service);
-        if let Some(service) = self.subscriptions.iter().filter(is_new).find(|of| !is_asked(of)) {
+        let subscribed = &online.expected.subscriptions;
+        let is_new = |service: &&ServiceKey| !subscribed.contains_key(*service);
+        if let Some(service) = self.subscriptions.iter().filter(is_new).find(|key| !is_pending(key))
+        {
             return Some(Op::Subscribe(service.clone(), ""));
         }
-        let is_left = |service: &&ServiceKey| !self.subscriptions.contains(*service);
-        if let Some(service) = follows.keys().filter(is_left).find(|of| !is_asked(of)) {
+        let is_unwanted = |service: &&ServiceKey| !self.subscriptions.contains(*service);
+        if let Some(service) = subscribed.keys().filter(is_unwanted).find(|key| !is_pending(key)) {
             return Some(Op::Unsubscribe(service.clone()));
         }
         (now_ms >= self.last_call_ms + HEALTH_MS).then_some(Op::Health)
@@ -142,11 +143,11 @@ impl World {
         self.ports += 1;
         let ip = format!("10.1.0.{client}");
         let instance = Instance { ip, port: self.ports, cluster: "DEFAULT", enabled: true };
-        self.clients[client].wants.insert(service.clone(), instance);
+        self.clients[client].desired.insert(service.clone(), instance);
     }
 
     pub(super) fn unpublish(&mut self, client: usize, service: &ServiceKey) {
-        if let Some(instance) = self.clients[client].wants.remove(service) {
+        if let Some(instance) = self.clients[client].desired.remove(service) {
             self.truth.withdrawn(&instance.text());
         }
     }
@@ -157,8 +158,8 @@ impl World {
             return;
         }
         let serving = (0..self.hosts.len()).filter(|host| {
-            let is_it = self.clients[client].watches.is_none_or(|watched| watched == *host);
-            is_it && self.hosts[*host].node.as_ref().is_some_and(|node| node.serves())
+            let is_eligible = self.clients[client].watches.is_none_or(|watched| watched == *host);
+            is_eligible && self.hosts[*host].node.as_ref().is_some_and(|node| node.serves())
         });
         let serving: Vec<usize> = serving.collect();
         let now_ms = self.clock.now_ms;
@@ -171,16 +172,16 @@ impl World {
         let core = Core(self.random.below(u64::from(node.map.cores)) as u16);
         let conn = node.servers[usize::from(core.0)].accept(client);
         self.sessions += 1;
-        let of = &mut self.clients[client];
-        (of.at, of.session, of.last_call_ms) = (Some(at), self.sessions, now_ms);
-        let mut online = Online::new(conn, core, now_ms);
+        let state = &mut self.clients[client];
+        (state.at, state.session, state.last_call_ms) = (Some(at), self.sessions, now_ms);
+        let mut online = Session::new(conn, core, now_ms);
         online.set_up = true;
-        of.online = Some(online);
-        if !of.confirmed.is_empty() && of.sdk != Sdk::Prompt {
-            of.redo_ms = of.sdk.redo_at_ms(client, now_ms);
-            self.clock.at(of.redo_ms, Event::Redo(client));
+        state.online = Some(online);
+        if !state.confirmed.is_empty() && state.sdk != Sdk::Prompt {
+            state.redo_ms = state.sdk.redo_at_ms(client, now_ms);
+            self.clock.at(state.redo_ms, Event::Redo(client));
         }
-        let client_version = of.sdk.client_version();
+        let client_version = state.sdk.client_version();
         let id_ms = EPOCH_MS + self.sessions;
         self.log(|_| format!("client {client} connects to node {host}"));
         self.clock.at(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
@@ -189,9 +190,9 @@ impl World {
     }
 
     fn call(&mut self, client: usize, op: Op) {
-        let of = &mut self.clients[client];
-        let Some(online) = &mut of.online else { return };
-        of.last_call_ms = self.clock.now_ms;
+        let state = &mut self.clients[client];
+        let Some(online) = &mut state.online else { return };
+        state.last_call_ms = self.clock.now_ms;
         online.stream += 1;
         let (conn, stream) = (online.conn, online.stream);
         online.calls.insert(stream, op.clone());
@@ -202,8 +203,8 @@ impl World {
     /// Sends an input to the node. Messages on a connection keep their order.
     fn send_input(&mut self, client: usize, input: Input) {
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.link_ms_max);
-        let of = &mut self.clients[client];
-        let Some((online, at)) = of.online.as_mut().zip(of.at) else { return };
+        let state = &mut self.clients[client];
+        let Some((online, at)) = state.online.as_mut().zip(state.at) else { return };
         online.to_server_ms = online.to_server_ms.max(arrives_ms);
         let core = online.core;
         self.clock.at(online.to_server_ms, Event::Input { at, core, input });
@@ -221,9 +222,9 @@ impl World {
     /// A client has lost its connection.
     pub(super) fn on_connection_lost(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
-        let of = &mut self.clients[client];
-        if of.online.take().is_some() {
-            of.wants.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
+        let state = &mut self.clients[client];
+        if state.online.take().is_some() {
+            state.desired.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
             let at_ms = now_ms + self.reconnect_delay_ms(client);
             self.clock.at(at_ms, Event::Connect(client));
         }
@@ -234,35 +235,35 @@ impl World {
         &mut self,
         client: usize,
         session: u64,
-        wire: &Wire,
+        wire: &ServerMessage,
     ) -> Result<(), String> {
-        let of = &mut self.clients[client];
-        let Some(online) = of.online.as_mut().filter(|_| of.session == session) else {
+        let state = &mut self.clients[client];
+        let Some(online) = state.online.as_mut().filter(|_| state.session == session) else {
             return Ok(());
         };
         let (read, op) = match wire {
-            Wire::Lost => {
+            ServerMessage::Lost => {
                 self.log(|_| format!("client {client} has lost its node"));
                 self.on_connection_lost(client);
                 return Ok(());
             }
-            Wire::Reply(stream, read) => (read, online.calls.get(stream).cloned()),
-            Wire::Push(read) => (read, None),
+            ServerMessage::Reply(stream, read) => (read, online.calls.get(stream).cloned()),
+            ServerMessage::Push(read) => (read, None),
         };
         let conn = online.conn;
         let reaction = online.read(wire, &self.services);
         let reaction = reaction.map_err(|text| format!("client {client}: {text}"))?;
         let list = read.list().and_then(|list| {
-            let service = of.subscriptions.iter().find(|name| name.grouped() == list.grouped)?;
+            let service = state.subscriptions.iter().find(|name| name.grouped() == list.grouped)?;
             Some((service.clone(), list))
         });
         if let Some((service, list)) = list
             && !matches!(op, Some(Op::Query(..) | Op::Unsubscribe(_)))
         {
-            of.arrive(&service, list);
+            state.on_list(&service, list);
         }
         if let Some(op) = op.filter(|_| read.success()) {
-            self.confirmed(client, &op);
+            self.on_confirmed(client, &op);
         }
         self.log(|_| format!("client {client} reads {}: {}", read.kind, read.json));
         let is_reset = read.kind == "ConnectResetRequest";
@@ -277,7 +278,7 @@ impl World {
         Ok(())
     }
 
-    fn confirmed(&mut self, client: usize, op: &Op) {
+    fn on_confirmed(&mut self, client: usize, op: &Op) {
         let (now_ms, lag_ms) = (self.clock.now_ms, self.lag_ms());
         match op {
             Op::Register(service, instance) => {
@@ -285,8 +286,8 @@ impl World {
                 self.summary.registrations += 1;
                 let spread_ms = self.spread_ms();
                 self.truth.registered(&text, now_ms, spread_ms);
-                let of = &mut self.clients[client];
-                let before = of.confirmed.insert(service.clone(), text.clone());
+                let state = &mut self.clients[client];
+                let before = state.confirmed.insert(service.clone(), text.clone());
                 let before = before.filter(|before| *before != text);
                 before.iter().for_each(|text| self.truth.removed(text, now_ms, lag_ms));
             }

@@ -25,11 +25,11 @@ pub struct Connection {
 /// What arrives at one end of a connection.
 #[derive(Debug, Clone)]
 pub enum Packet {
-    /// At the receiver.
+    /// This and the next two arrive at the receiver.
     Request,
     Message(Bytes),
     Ended,
-    /// At the sender.
+    /// This and the rest arrive at the sender.
     Accepted,
     Rejected,
     Response(Bytes),

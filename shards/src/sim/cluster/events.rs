@@ -4,7 +4,7 @@ use crate::distro::item::Run;
 use crate::distro::peers::{Caller, PeerIdentity};
 use crate::key::Core;
 use crate::message::call::Call;
-use crate::sim::client::Wire;
+use crate::sim::client::ServerMessage;
 use crate::sim::cluster::core_links::{Connection, Packet};
 use crate::sim::cluster::node::Requester;
 use crate::sim::server::Input;
@@ -14,33 +14,72 @@ use bytes::Bytes;
 /// ended.
 #[derive(Debug)]
 pub enum Event {
-    /// A core has a turn.
-    Turn { at: NodeRun, core: Core },
-    /// An input arrives at a core.
-    Input { at: NodeRun, core: Core, input: Input },
+    Turn {
+        at: NodeRun,
+        core: Core,
+    },
+    Input {
+        at: NodeRun,
+        core: Core,
+        input: Input,
+    },
     /// The node's periodic peer maintenance.
-    Tick { at: NodeRun },
+    Tick {
+        at: NodeRun,
+    },
     /// The node saves its instances file.
-    Save { at: NodeRun },
+    Save {
+        at: NodeRun,
+    },
     /// The node retries a request to a core that was busy.
-    Retry { at: NodeRun, asked: Requester },
+    Retry {
+        at: NodeRun,
+        requester: Requester,
+    },
     /// The node has stopped, and its process exits.
-    End { at: NodeRun },
+    End {
+        at: NodeRun,
+    },
     /// A call of an HTTP client arrives.
-    Call { at: NodeRun, client: usize, number: u64, call: Call },
+    Call {
+        at: NodeRun,
+        client: usize,
+        number: u64,
+        call: Call,
+    },
     /// A message of another node arrives.
-    Arrive { at: NodeRun, from: Caller, call: u64, letter: PeerRequest },
+    Arrive {
+        at: NodeRun,
+        from: Caller,
+        call: u64,
+        request: PeerRequest,
+    },
     /// Something arrives on a core link.
-    Packet { at: NodeRun, connection: Connection, packet: Packet },
+    Packet {
+        at: NodeRun,
+        connection: Connection,
+        packet: Packet,
+    },
     /// A connection of another node has ended.
-    Left { at: NodeRun, run: Run, connection: u64 },
+    PeerDisconnected {
+        at: NodeRun,
+        run: Run,
+        connection: u64,
+    },
     /// The response to a call to another node arrives.
-    Response { at: NodeRun, call: u64, answer: Reply },
+    Response {
+        at: NodeRun,
+        call: u64,
+        response: Reply,
+    },
     /// A call to another node fails without a response.
-    CallFailed { at: NodeRun, call: u64 },
-    /// A node is started.
-    Start { host: usize },
-    /// The next fault.
+    CallFailed {
+        at: NodeRun,
+        call: u64,
+    },
+    Start {
+        host: usize,
+    },
     Fault,
     /// A client performs its next action.
     Act(usize),
@@ -53,7 +92,11 @@ pub enum Event {
     /// An HTTP client sends its next call.
     HttpCall(usize),
     /// A message arrives at a client, if it still has that connection.
-    Deliver { client: usize, session: u64, wire: Wire },
+    Deliver {
+        client: usize,
+        session: u64,
+        wire: ServerMessage,
+    },
 }
 
 /// A run of a node.
@@ -63,15 +106,13 @@ pub struct NodeRun {
     pub incarnation: u64,
 }
 
-/// A request of one node to another.
 #[derive(Debug, Clone)]
 pub enum PeerRequest {
-    Greet,
+    Hello,
     Changes(Bytes),
     Call(Bytes),
 }
 
-/// The response to a [`PeerRequest`].
 #[derive(Debug)]
 pub enum Reply {
     PeerIdentity(PeerIdentity),
@@ -82,8 +123,8 @@ pub enum Reply {
 
 /// The response that a node waits for.
 #[derive(Debug, Clone, Copy)]
-pub enum Awaited {
-    Greet { feed: u32 },
+pub enum AwaitedResponse {
+    Hello { feed: u32 },
     Changes { feed: u32 },
     Call { core: Core, call: u32 },
 }
@@ -101,7 +142,7 @@ impl Event {
             | Event::Call { at, .. }
             | Event::Arrive { at, .. }
             | Event::Packet { at, .. }
-            | Event::Left { at, .. }
+            | Event::PeerDisconnected { at, .. }
             | Event::Response { at, .. }
             | Event::CallFailed { at, .. } => Some(*at),
             _ => None,

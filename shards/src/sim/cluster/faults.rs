@@ -25,7 +25,7 @@ pub struct Faults {
     /// The clocks of all nodes agree. Otherwise only nodes that are in contact can order two
     /// registrations.
     pub clocks_agree: bool,
-    /// Faults leave time for clients to come back. Then no list may be emptied.
+    /// Faults leave time for clients to reconnect. Then no list may become empty.
     pub is_calm: bool,
     /// When the cluster version rises to that of core links: before the run, during it, or never.
     pub links_from_ms: u64,
@@ -54,7 +54,6 @@ pub enum Fault {
 }
 
 impl Faults {
-    /// Draws the parameters of a run.
     pub fn draw(random: &mut Random) -> Self {
         let nodes = random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 7]);
         let cores = (0..nodes).map(|_| random.pick(&[1, 1, 1, 2, 2, 3, 8])).collect();
@@ -76,15 +75,14 @@ impl Faults {
         }
     }
 
-    /// Draws the parameters of a maintenance run.
     pub fn draw_maintenance(random: &mut Random) -> Self {
         let nodes = random.pick(&[3, 3, 3, 5]);
-        let (clients, beaters) = (random.between(6, 16), random.between(1, 4));
+        let (clients, http_clients) = (random.between(6, 16), random.between(1, 4));
         Self {
             cores: (0..nodes).map(|_| random.pick(&[1, 1, 2])).collect(),
             clients,
-            http_clients: beaters,
-            services: clients + beaters,
+            http_clients,
+            services: clients + http_clients,
             pause_ms_max: 1_000,
             loss_per_myriad: 0,
             clocks_agree: true,
@@ -93,14 +91,12 @@ impl Faults {
         }
     }
 
-    /// The pause before the next fault.
     pub fn pause_ms(&self, random: &mut Random) -> u64 {
         // Longer than clients need to find another node.
-        let least = if self.is_calm { 18_000 } else { 100 };
-        random.between(least, self.fault_ms_max.max(least))
+        let min_ms = if self.is_calm { 18_000 } else { 100 };
+        random.between(min_ms, self.fault_ms_max.max(min_ms))
     }
 
-    /// The next fault.
     pub fn next(&self, random: &mut Random) -> Fault {
         let ms = random.between(100, if self.is_calm { 6_000 } else { 25_000 });
         match random.below(100) {

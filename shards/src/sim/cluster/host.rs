@@ -12,7 +12,7 @@ pub struct Host {
     pub id: u64,
     cores: u16,
     pub node: Option<Node>,
-    /// The instances of the last run.
+    /// The `instances` file of the last run.
     pub file: Vec<Items>,
     revision: u64,
     /// How far its clock is ahead, ms.

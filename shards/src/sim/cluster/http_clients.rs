@@ -25,7 +25,7 @@ pub struct HttpClient {
     pub service: ServiceKey,
     pub instance: Instance,
     /// The host to which it sends its calls until one fails, as the Python SDK does.
-    pub prefers: Option<usize>,
+    pub preferred_host: Option<usize>,
     /// Whether it wants to be registered, and whether it is, according to the last response.
     pub is_wanted: bool,
     pub is_registered: bool,
@@ -35,7 +35,7 @@ pub struct HttpClient {
     /// The host of its last call, and how many other hosts it has tried with that call.
     attempt: (usize, usize),
     /// The last call got a response.
-    is_answered: bool,
+    has_response: bool,
     /// How often it has changed its instance.
     changes: usize,
     /// It does not change its instance before this time.
@@ -51,13 +51,13 @@ impl HttpClient {
         Self {
             service,
             instance,
-            prefers: None,
+            preferred_host: None,
             is_wanted: true,
             is_registered: false,
             confirmed: None,
             call: 0,
             attempt: (0, 0),
-            is_answered: true,
+            has_response: true,
             changes: 0,
             settles_ms: 0,
             known_ms: 0,
@@ -98,46 +98,46 @@ impl World {
     /// A client sends its next call to any node that serves.
     pub(super) fn send_http_call(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
-        let is_clear = self.faults.clocks_agree || now_ms >= self.troubled_until_ms;
-        let of = &mut self.http_clients[client];
-        let before = of.instance.text();
-        if !of.is_answered {
+        let is_clear = self.faults.clocks_agree || now_ms >= self.disrupted_until_ms;
+        let state = &mut self.http_clients[client];
+        let before = state.instance.text();
+        if !state.has_response {
             self.truth.lost(&before, now_ms);
-            if !of.is_registered {
-                of.settles_ms = now_ms + IN_FLIGHT_MS;
+            if !state.is_registered {
+                state.settles_ms = now_ms + IN_FLIGHT_MS;
             }
         }
-        if !self.healed && now_ms >= of.settles_ms {
+        if !self.healed && now_ms >= state.settles_ms {
             match self.random.below(100) {
-                0..6 if of.is_wanted => of.is_wanted = false,
-                0..40 if of.is_registered == of.is_wanted && is_clear => of.change(),
+                0..6 if state.is_wanted => state.is_wanted = false,
+                0..40 if state.is_registered == state.is_wanted && is_clear => state.change(),
                 _ => {}
             }
-            if !of.is_wanted || of.instance.text() != before {
+            if !state.is_wanted || state.instance.text() != before {
                 self.truth.withdrawn(&before);
             }
         }
-        let (call, is_beat) = (of.next(), of.is_registered && of.is_wanted);
-        let pause_ms = if is_beat { HEARTBEAT_MS } else { RETRY_MS };
+        let (call, is_heartbeat) = (state.next(), state.is_registered && state.is_wanted);
+        let pause_ms = if is_heartbeat { HEARTBEAT_MS } else { RETRY_MS };
         self.clock.at(now_ms + pause_ms, Event::HttpCall(client));
         let serving: Vec<usize> = (0..self.hosts.len())
             .filter(|host| self.hosts[*host].node.as_ref().is_some_and(|node| node.serves()))
             .collect();
         let Some(call) = call.filter(|_| !serving.is_empty()) else { return };
-        let of = &mut self.http_clients[client];
-        of.call += 1;
-        of.is_answered = false;
-        let number = of.call;
+        let state = &mut self.http_clients[client];
+        state.call += 1;
+        state.has_response = false;
+        let number = state.call;
         // Nodes cannot tell a client that has used only one of them from one that always will.
-        let in_turn = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
-        let preferred = of.prefers.or(in_turn).filter(|host| serving.contains(host));
+        let rotating = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
+        let preferred = state.preferred_host.or(rotating).filter(|host| serving.contains(host));
         let host = preferred.unwrap_or_else(|| self.random.pick(&serving));
         let late_ms = self.random.pick(&[0, 0, 0, LATE_MS_MAX]);
-        let late_ms = if is_beat { self.random.between(0, late_ms) } else { 0 };
+        let late_ms = if is_heartbeat { self.random.between(0, late_ms) } else { 0 };
         self.log(|_| format!("beater {client} asks node {host} in {late_ms} ms: {call:?}"));
-        self.summary.beats += 1;
-        let of = &mut self.http_clients[client];
-        (of.attempt, of.prefers) = ((host, 0), of.prefers.and(Some(host)));
+        self.summary.heartbeats += 1;
+        let state = &mut self.http_clients[client];
+        (state.attempt, state.preferred_host) = ((host, 0), state.preferred_host.and(Some(host)));
         let Some(node) = &self.hosts[host].node else { return };
         let at = NodeRun { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + late_ms, Event::Call { at, client, number, call });
@@ -145,14 +145,15 @@ impl World {
 
     /// Repeats a failed heartbeat on the next server, as SDKs do.
     fn fail_over(&mut self, client: usize) {
-        let of = &mut self.http_clients[client];
-        let Some(call @ Call::Heartbeat { .. }) = of.next() else { return };
-        while of.attempt.1 + 1 < self.hosts.len() {
-            of.attempt.1 += 1;
-            let host = (of.attempt.0 + of.attempt.1) % self.hosts.len();
+        let state = &mut self.http_clients[client];
+        let Some(call @ Call::Heartbeat { .. }) = state.next() else { return };
+        while state.attempt.1 + 1 < self.hosts.len() {
+            state.attempt.1 += 1;
+            let host = (state.attempt.0 + state.attempt.1) % self.hosts.len();
             if let Some(node) = self.hosts[host].node.as_ref().filter(|node| node.serves()) {
-                of.prefers = of.prefers.and(Some(host));
-                let (at, number) = (NodeRun { host, incarnation: node.run.incarnation }, of.call);
+                state.preferred_host = state.preferred_host.and(Some(host));
+                let (at, number) =
+                    (NodeRun { host, incarnation: node.run.incarnation }, state.call);
                 return self
                     .clock
                     .at(self.clock.now_ms + 1, Event::Call { at, client, number, call });
@@ -162,31 +163,32 @@ impl World {
 
     pub(super) fn on_http_result(&mut self, client: usize, number: u64, result: &CallResult) {
         self.log(|_| format!("beater {client} is told {result:?}"));
-        let of = &mut self.http_clients[client];
-        if of.call != number {
+        let state = &mut self.http_clients[client];
+        if state.call != number {
             return;
         }
         match result {
-            CallResult::Done => of.is_registered = of.is_wanted,
+            CallResult::Done => state.is_registered = state.is_wanted,
             // All nodes may have dropped it.
-            CallResult::UnknownInstance => of.is_registered = false,
+            CallResult::UnknownInstance => state.is_registered = false,
             CallResult::Heartbeat { .. } => {}
             // A forwarded call may still be executed.
             _ => return self.fail_over(client),
         }
-        of.is_answered = true;
-        let text = of.instance.text();
-        let now_there = of.is_registered.then(|| text.clone());
-        let before = std::mem::replace(&mut of.confirmed, now_there);
-        let (is_there, is_wanted) = (of.is_registered, of.is_wanted);
+        state.has_response = true;
+        let text = state.instance.text();
+        let now_confirmed = state.is_registered.then(|| text.clone());
+        let before = std::mem::replace(&mut state.confirmed, now_confirmed);
+        let (is_registered, is_wanted) = (state.is_registered, state.is_wanted);
         let (now_ms, lag_ms, spread_ms) = (self.clock.now_ms, self.lag_ms(), self.spread_ms());
         if *result == CallResult::Done && is_wanted {
-            self.http_clients[client].known_ms = self.troubled_until_ms.max(now_ms + spread_ms);
+            self.http_clients[client].known_ms = self.disrupted_until_ms.max(now_ms + spread_ms);
         }
-        if is_there && is_wanted {
+        if is_registered && is_wanted {
             self.truth.registered(&text, now_ms, spread_ms);
         }
-        if let Some(before) = before.filter(|before| !is_wanted || is_there && *before != text) {
+        if let Some(before) = before.filter(|before| !is_wanted || is_registered && *before != text)
+        {
             self.truth.removed(&before, now_ms, lag_ms);
         }
     }

@@ -4,10 +4,10 @@
 use crate::distro::link::SlotRange;
 use crate::sim::random::Random;
 
-/// A peer that acknowledges nothing for this time is gone, ms.
+/// Time without an acknowledgement after which a connection fails, ms.
 pub const PEER_TIMEOUT_MS: u64 = 3_000;
 
-/// From one node to another.
+/// The link from one node to another.
 #[derive(Debug, Clone, Default)]
 pub struct Link {
     /// The connection in use; 0 if there is none.
@@ -22,7 +22,6 @@ pub struct Link {
     last_ms: u64,
 }
 
-/// The outcome of sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendOutcome {
     /// It arrives then.
@@ -57,7 +56,6 @@ impl Link {
         self.cut_slots.is_some_and(|(cut, until_ms)| now_ms < until_ms && cut.overlaps(slots))
     }
 
-    /// Sends a message.
     pub fn send(
         &mut self,
         now_ms: u64,
@@ -70,10 +68,10 @@ impl Link {
             return SendOutcome::Arrives { at_ms: self.last_ms };
         }
         self.connection = 0;
-        let told_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
+        let detected_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
         let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * PEER_TIMEOUT_MS);
         // By then the receiver has given up the connection too.
         let is_delivered = random.percent(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
-        SendOutcome::Lost { detected_ms: told_ms, late_ms: is_delivered.then_some(late_ms) }
+        SendOutcome::Lost { detected_ms, late_ms: is_delivered.then_some(late_ms) }
     }
 }

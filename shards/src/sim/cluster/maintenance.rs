@@ -24,7 +24,6 @@ const STEPS: usize = 3;
 const PARTITION_MS_MAX: u64 = 110_000;
 
 impl World {
-    /// Runs all phases.
     pub fn run_maintenance(&mut self) -> Result<(), String> {
         self.log(|world| format!("{:?}", world.faults));
         self.set_up_providers();
@@ -51,17 +50,17 @@ impl World {
         // Clients take no random actions.
         self.healed = true;
         let services = self.services.clone();
-        let (connected, beating) = services.split_at(self.clients.len());
+        let (connected, http_services) = services.split_at(self.clients.len());
         for (client, service) in connected.iter().enumerate() {
             self.clients[client].sdk =
                 self.random.pick(&[Sdk::Java, Sdk::Java, Sdk::Java, Sdk::Python, Sdk::Prompt]);
             self.publish(client, service);
         }
-        for (beater, service) in beating.iter().enumerate() {
-            self.http_clients[beater] = HttpClient::new(service.clone(), beater as u64);
+        for (http_client, service) in http_services.iter().enumerate() {
+            self.http_clients[http_client] = HttpClient::new(service.clone(), http_client as u64);
             let host = self.random.below(self.hosts.len() as u64) as usize;
-            self.http_clients[beater].prefers = self.random.pick(&[None, Some(host)]);
-            self.clock.at(self.random.between(3_000, 5_000), Event::HttpCall(beater));
+            self.http_clients[http_client].preferred_host = self.random.pick(&[None, Some(host)]);
+            self.clock.at(self.random.between(3_000, 5_000), Event::HttpCall(http_client));
         }
         for host in 0..self.hosts.len() {
             self.clock.at(self.random.below(500), Event::Start { host });

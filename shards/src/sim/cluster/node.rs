@@ -29,19 +29,18 @@ const TURN_PUSHES: usize = 64;
 /// Maximum delay of a message between cores, ms.
 const QUEUE_MS_MAX: u64 = 1;
 
-/// The lifecycle phase of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// It reads the instances of its last run.
-    Loads,
+    Loading,
     /// It waits for the initial sync from its peers, since this time.
-    TakesOver {
+    Syncing {
         since_ms: u64,
     },
     /// It drops the instances of its last run.
-    Clears,
-    Serves,
-    Stops,
+    Clearing,
+    Serving,
+    Stopping,
 }
 
 /// The caller that waits for the result of a call.
@@ -85,8 +84,7 @@ pub struct Node {
     pub phase: Phase,
     /// The expiry of the instances of its last run, while it lists some.
     pub last_run: Option<Departure>,
-    /// When it began to serve.
-    pub serves_ms: u64,
+    pub serving_since_ms: u64,
     /// The scope of the current or last purge of those instances.
     cleared: PurgeScope,
     pub requesters: BTreeMap<u32, Requester>,
@@ -124,9 +122,9 @@ impl Node {
             peers,
             assessment: Assessment::default(),
             uses_links: false,
-            phase: Phase::Loads,
+            phase: Phase::Loading,
             last_run: None,
-            serves_ms: 0,
+            serving_since_ms: 0,
             cleared: PurgeScope::All,
             requesters: BTreeMap::new(),
             last_ticket: 0,
@@ -145,7 +143,7 @@ impl Node {
     }
 
     pub fn serves(&self) -> bool {
-        self.phase == Phase::Serves
+        self.phase == Phase::Serving
     }
 
     /// Hands an input to a core.
@@ -169,26 +167,25 @@ impl Node {
 
     /// Begins to load the instances of the last run. False if there are none.
     pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
-        let mut chore = FileTask::default();
+        let mut task = FileTask::default();
         let peer = Peer::EARLIER;
         if pages.iter().any(|items| !items.is_empty()) {
             self.last_run = Some(Departure::LAST_RUN);
             for core in (0..self.map.cores).map(Core) {
-                chore.steps.push_back((core, Request::Departed { peer, is_departed: true }));
+                task.steps.push_back((core, Request::Departed { peer, is_departed: true }));
             }
             for items in pages {
                 for (core, items, _) in crate::distro::message::split(self.map, items, None) {
-                    chore.steps.push_back((core, Request::Apply { peer, items, digests: None }));
+                    task.steps.push_back((core, Request::Apply { peer, items, digests: None }));
                 }
             }
         }
-        let has_some = !chore.steps.is_empty();
-        self.file_task = has_some.then_some(chore);
+        let has_steps = !task.steps.is_empty();
+        self.file_task = has_steps.then_some(task);
         self.next_step(now_ms);
-        has_some
+        has_steps
     }
 
-    /// Redirects the clients of a core.
     pub fn redirect(&mut self, core: Core, now_ms: u64) {
         let reset = Box::new(Reset { clients: ResetScope::Any(usize::MAX), to: None });
         self.call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
@@ -196,17 +193,19 @@ impl Node {
 
     /// Begins to drop the instances of the last run that are due.
     pub fn expire_earlier(&mut self, now_ms: u64) {
-        let (elapsed_ms, conditions) = (now_ms - self.serves_ms, self.peers.conditions());
-        if let Some(part) = self.last_run.and_then(|of| of.due(elapsed_ms, conditions)) {
-            self.clear(part, now_ms);
+        let (elapsed_ms, conditions) = (now_ms - self.serving_since_ms, self.peers.conditions());
+        if let Some(scope) =
+            self.last_run.and_then(|departure| departure.due_sweep(elapsed_ms, conditions))
+        {
+            self.clear(scope, now_ms);
         }
     }
 
     /// Begins to purge the instances of the last run within `scope`.
     pub fn clear(&mut self, scope: PurgeScope, now_ms: u64) {
         self.cleared = scope;
-        let forget = Request::Purge { peer: Peer::EARLIER, from: 0, scope };
-        let steps = (0..self.map.cores).map(|core| (Core(core), forget.clone())).collect();
+        let purge = Request::Purge { peer: Peer::EARLIER, from: 0, scope };
+        let steps = (0..self.map.cores).map(|core| (Core(core), purge.clone())).collect();
         self.file_task = Some(FileTask { steps, ..FileTask::default() });
         self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
         self.next_step(now_ms);
@@ -221,7 +220,7 @@ impl Node {
     }
 
     fn next_step(&mut self, now_ms: u64) {
-        let step = self.file_task.as_mut().and_then(|chore| chore.steps.pop_front());
+        let step = self.file_task.as_mut().and_then(|task| task.steps.pop_front());
         if let Some((core, request)) = step {
             let call = Call::Distro { core, request: Box::new(request.clone()) };
             self.call(Requester::FileTask { core, request }, call, now_ms);
@@ -239,12 +238,12 @@ impl Node {
             }
             Reply::Purged { next, kept, .. } => {
                 task.kept += kept;
-                let forget =
+                let purge =
                     |from| Request::Purge { peer: Peer::EARLIER, from, scope: self.cleared };
-                let rest = next.map(|from| (core, forget(from)));
+                let rest = next.map(|from| (core, purge(from)));
                 rest.into_iter().for_each(|step| task.steps.push_front(step));
                 if let Some(last_run) = self.last_run.as_mut().filter(|_| task.steps.is_empty()) {
-                    last_run.swept(now_ms - self.serves_ms, self.cleared, 0, task.kept);
+                    last_run.on_swept(now_ms - self.serving_since_ms, self.cleared, 0, task.kept);
                 }
             }
             _ => {}
@@ -256,7 +255,8 @@ impl Node {
         None
     }
 
-    /// One turn of a core, in the same order as in the reactor. Returns what goes to the outside.
+    /// One turn of a core, in the same order as in the reactor. Returns the effects that leave the
+    /// node.
     pub fn turn(
         &mut self,
         core: Core,
@@ -264,15 +264,15 @@ impl Node {
         random: &mut Random,
     ) -> Result<Vec<Effect>, String> {
         let (at, now) = (usize::from(core.0), self.now(now_ms));
-        let (mut effects, mut outside) = (Effects::default(), Vec::new());
+        let (mut effects, mut external) = (Effects::default(), Vec::new());
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
         if gap_ms > 1_000 {
             self.servers[at].shard.stalled(now, gap_ms);
         }
         for _ in 0..TURN_INPUTS {
             let server = &mut self.servers[at];
-            if let Some((from, parcel)) = self.net.take(server.place, now_ms, random) {
-                server.shard.handle(now, parcel.message(from.core), &mut effects);
+            if let Some((from, message)) = self.net.take(server.addr, now_ms, random) {
+                server.shard.handle(now, message.message(from.core), &mut effects);
             } else if let Some(input) = server.inbox.pop_front() {
                 if input.conn().is_some_and(|conn| server.client_of(conn).is_none()) {
                     continue;
@@ -284,31 +284,31 @@ impl Node {
             } else {
                 break;
             }
-            self.apply_effects(core, now_ms, &mut effects, &mut outside, random)?;
+            self.apply_effects(core, now_ms, &mut effects, &mut external, random)?;
         }
         if self.servers[at].shard.next_wake().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
             self.servers[at].shard.tick(now, &mut effects);
-            self.apply_effects(core, now_ms, &mut effects, &mut outside, random)?;
+            self.apply_effects(core, now_ms, &mut effects, &mut external, random)?;
         }
-        let from = self.servers[at].place;
+        let from = self.servers[at].addr;
         let changes: Vec<_> = (0..self.map.cores)
             .map(|to| match to == core.0 {
                 true => 0,
                 false => self.net.change_capacity(from, ShardAddr { node: 0, core: Core(to) }),
             })
             .collect();
-        let room = DrainLimits { changes: &changes, pushes: TURN_PUSHES };
-        self.servers[at].shard.drain(now, room, &mut effects);
-        self.apply_effects(core, now_ms, &mut effects, &mut outside, random)?;
+        let limits = DrainLimits { changes: &changes, pushes: TURN_PUSHES };
+        self.servers[at].shard.drain(now, limits, &mut effects);
+        self.apply_effects(core, now_ms, &mut effects, &mut external, random)?;
         self.schedule_wake(core, now_ms);
-        Ok(outside)
+        Ok(external)
     }
 
     fn schedule_wake(&mut self, core: Core, now_ms: u64) {
         let server = &self.servers[usize::from(core.0)];
         let busy = !server.inbox.is_empty() || server.shard.has_work();
         let wake_ms = server.shard.next_wake().map(|tick_ms| tick_ms + self.began_ms);
-        let next = [busy.then_some(now_ms), wake_ms, self.net.next_ms(server.place)];
+        let next = [busy.then_some(now_ms), wake_ms, self.net.next_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
             self.wakes.push((core, next_ms.max(now_ms + 1)));
         }
@@ -319,23 +319,23 @@ impl Node {
         core: Core,
         now_ms: u64,
         effects: &mut Effects,
-        outside: &mut Vec<Effect>,
+        external: &mut Vec<Effect>,
         random: &mut Random,
     ) -> Result<(), String> {
         for effect in effects.list.drain(..) {
-            let (to, parcel) = match effect {
+            let (to, message) = match effect {
                 Effect::CoreRequest { to, core_request } => {
                     (to.0, CoreMessage::CoreRequest(core_request))
                 }
                 Effect::CoreReply { to, core_reply } => (to.0, CoreMessage::CoreReply(core_reply)),
                 other => {
-                    outside.push(other);
+                    external.push(other);
                     continue;
                 }
             };
-            let place = |core| ShardAddr { node: 0, core };
+            let addr = |core| ShardAddr { node: 0, core };
             let arrives_ms = now_ms + random.between(0, QUEUE_MS_MAX);
-            let arrives_ms = self.net.send(place(core), place(to), parcel, arrives_ms)?;
+            let arrives_ms = self.net.send(addr(core), addr(to), message, arrives_ms)?;
             self.wakes.push((to, arrives_ms));
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use crate::distro::link::SlotRange;
 use crate::key::{Core, ServiceKey};
-use crate::sim::client::Wire;
+use crate::sim::client::ServerMessage;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::faults::Fault;
@@ -40,7 +40,6 @@ const REPAIRED_MS: u64 = 10_000;
 const UNSAVED_MS: u64 = 1_500;
 
 impl World {
-    /// Runs all phases.
     pub fn run(&mut self) -> Result<(), String> {
         self.log(|world| format!("{:?}", world.faults));
         self.summary.nodes = self.hosts.len() as u64;
@@ -53,9 +52,9 @@ impl World {
             self.clock.at(at_ms, Event::Connect(client));
             self.clock.at(at_ms, Event::Act(client));
         }
-        for beater in 0..self.http_clients.len() {
+        for http_client in 0..self.http_clients.len() {
             let at_ms = self.random.below(5_000);
-            self.clock.at(at_ms, Event::HttpCall(beater));
+            self.clock.at(at_ms, Event::HttpCall(http_client));
         }
         let first_ms = self.random.between(FIRST_MS, 2 * FIRST_MS);
         self.clock.at(first_ms, Event::Fault);
@@ -79,8 +78,8 @@ impl World {
 
     /// How long the other nodes may need to learn of a registration.
     pub(super) fn spread_ms(&self) -> u64 {
-        let is_troubled = self.clock.now_ms < self.troubled_until_ms;
-        match self.faults.loss_per_myriad > 0 || is_troubled {
+        let is_disrupted = self.clock.now_ms < self.disrupted_until_ms;
+        match self.faults.loss_per_myriad > 0 || is_disrupted {
             true => REPAIRED_MS,
             false => self.lag_ms(),
         }
@@ -91,8 +90,7 @@ impl World {
         200 + 4 * self.faults.link_ms_max
     }
 
-    /// The next fault happens.
-    pub(super) fn fault(&mut self) {
+    pub(super) fn inject_next_fault(&mut self) {
         if self.healed {
             return;
         }
@@ -107,10 +105,10 @@ impl World {
     pub(super) fn inject(&mut self, host: usize, fault: Fault) {
         let now_ms = self.clock.now_ms;
         self.log(|_| format!("node {host}: {fault:?}"));
-        let mut lasts_ms = 0;
+        let mut duration_ms = 0;
         match fault {
             Fault::Kill { down_ms } => {
-                lasts_ms = down_ms;
+                duration_ms = down_ms;
                 self.kill(host);
                 self.clock.at(now_ms + down_ms, Event::Start { host });
             }
@@ -127,27 +125,27 @@ impl World {
             // wait for its end.
             Fault::Stall { .. } if now_ms < self.hosts[host].stalled_until_ms => {}
             Fault::Stall { ms } => {
-                lasts_ms = ms;
+                duration_ms = ms;
                 self.summary.stalls += 1;
-                let of = &mut self.hosts[host];
-                of.stalled_until_ms = now_ms + ms;
-                let servers = of.node.iter_mut().flat_map(|node| &mut node.servers);
+                let state = &mut self.hosts[host];
+                state.stalled_until_ms = now_ms + ms;
+                let servers = state.node.iter_mut().flat_map(|node| &mut node.servers);
                 servers.for_each(|server| server.gap_ms += ms);
             }
-            Fault::Cut { sends, receives: hears, ms } => {
-                lasts_ms = ms;
+            Fault::Cut { sends, receives, ms } => {
+                duration_ms = ms;
                 self.summary.cuts += 1;
                 for other in (0..self.hosts.len()).filter(|other| *other != host) {
                     if sends {
                         self.links[host][other].cut_until_ms = now_ms + ms;
                     }
-                    if hears {
+                    if receives {
                         self.links[other][host].cut_until_ms = now_ms + ms;
                     }
                 }
             }
             Fault::CutLinks { slot, ms } => {
-                lasts_ms = ms;
+                duration_ms = ms;
                 let cut = (SlotRange { first: slot, end: slot + 1 }, now_ms + ms);
                 self.links[host].iter_mut().for_each(|link| link.cut_slots = Some(cut));
             }
@@ -159,11 +157,10 @@ impl World {
                 }
             }
         }
-        let until_ms = now_ms + lasts_ms + REPAIRED_MS;
-        self.troubled_until_ms = self.troubled_until_ms.max(until_ms);
+        let until_ms = now_ms + duration_ms + REPAIRED_MS;
+        self.disrupted_until_ms = self.disrupted_until_ms.max(until_ms);
     }
 
-    /// Crashes a node.
     fn kill(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.hosts[host].end(&mut self.random) else { return };
@@ -172,21 +169,21 @@ impl World {
         let (run, at) = (node.run, NodeRun { host, incarnation: node.run.incarnation });
         // Registrations that were not replicated yet are lost, and heartbeats would keep the older
         // ones alive.
-        let lost = self.http_clients.iter_mut().filter(|beater| now_ms < beater.known_ms);
-        lost.for_each(|beater| beater.is_registered = false);
+        let lost = self.http_clients.iter_mut().filter(|http_client| now_ms < http_client.known_ms);
+        lost.for_each(|http_client| http_client.is_registered = false);
         let is_last = self.hosts.iter().all(|host| host.node.is_none());
         if is_last {
             self.truth.all_lost(now_ms, UNSAVED_MS);
         }
         for client in 0..self.clients.len() {
-            let of = &self.clients[client];
-            if of.at != Some(at) || of.online.is_none() {
+            let entry = &self.clients[client];
+            if entry.at != Some(at) || entry.online.is_none() {
                 continue;
             }
-            of.wants.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
+            entry.desired.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
             let after_ms = self.random.pick(&[0, 50, NOTICED_MS_MAX]);
             let after_ms = self.random.between(0, after_ms);
-            let (session, wire) = (of.session, Wire::Lost);
+            let (session, wire) = (entry.session, ServerMessage::Lost);
             self.clock.at(now_ms + after_ms, Event::Deliver { client, session, wire });
         }
         for other in 0..self.hosts.len() {
@@ -194,20 +191,24 @@ impl World {
             let incarnation = self.node(other).map(|node| node.run.incarnation);
             if let Some(((connection, at_ms), incarnation)) = ended.zip(incarnation) {
                 let at = NodeRun { host: other, incarnation };
-                self.clock.at(at_ms, Event::Left { at, run, connection });
+                self.clock.at(at_ms, Event::PeerDisconnected { at, run, connection });
             }
         }
-        let calls: Vec<u64> =
-            self.calls.iter().filter(|(_, of)| of.to == host).map(|(call, _)| *call).collect();
+        let calls: Vec<u64> = self
+            .calls
+            .iter()
+            .filter(|(_, entry)| entry.to == host)
+            .map(|(call, _)| *call)
+            .collect();
         calls.into_iter().for_each(|call| self.fail_call(call, now_ms + 1));
-        self.calls.retain(|_, of| of.from != at);
+        self.calls.retain(|_, entry| entry.from != at);
     }
 
     /// Stops a node gracefully: it redirects its clients.
     fn stop(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.serves()) else { return };
-        node.phase = Phase::Stops;
+        node.phase = Phase::Stopping;
         node.peers.stop();
         for core in (0..node.map.cores).map(Core) {
             node.put(core, Input::Stopping, now_ms);
@@ -245,9 +246,10 @@ impl World {
 
     /// The instances that clients publish for a service.
     fn published(&self, service: &ServiceKey) -> BTreeSet<String> {
-        let clients = self.clients.iter().filter_map(|client| client.wants.get(service));
-        let beaters = self.http_clients.iter().filter(|of| of.is_wanted && of.service == *service);
-        let instances = clients.chain(beaters.map(|beater| &beater.instance));
+        let clients = self.clients.iter().filter_map(|client| client.desired.get(service));
+        let http_clients =
+            self.http_clients.iter().filter(|http| http.is_wanted && http.service == *service);
+        let instances = clients.chain(http_clients.map(|http_client| &http_client.instance));
         instances.map(|instance| instance.text()).collect()
     }
 
@@ -279,10 +281,10 @@ impl World {
                         client.at.map(|at| at.host)
                     ));
                 }
-                let told = client.notified.get(service);
-                if told != Some(&published) {
+                let notified = client.notified.get(service);
+                if notified != Some(&published) {
                     return Err(format!(
-                        "listeners of client {number} were last told {told:?} of {service:?}, but \
+                        "listeners of client {number} were last told {notified:?} of {service:?}, but \
                          there is {published:?}: later lists have lower revisions"
                     ));
                 }

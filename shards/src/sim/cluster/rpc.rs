@@ -5,7 +5,7 @@ use crate::distro::item::{self, ReplicatedChange};
 use crate::distro::message;
 use crate::distro::peers::{Caller, PeerIdentity};
 use crate::naming::host::Host;
-use crate::sim::cluster::events::{Awaited, Event, NodeRun, PeerRequest, Reply};
+use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest, Reply};
 use crate::sim::cluster::host::Host as SimHost;
 use crate::sim::cluster::links::{PEER_TIMEOUT_MS, SendOutcome};
 use crate::sim::cluster::world::{Pending, World};
@@ -25,7 +25,7 @@ impl World {
         host: usize,
         to: &str,
         request: PeerRequest,
-        awaited: Awaited,
+        awaited: AwaitedResponse,
     ) {
         let now_ms = self.clock.now_ms;
         let Some(run) = self.node(host).map(|node| node.run) else { return };
@@ -40,7 +40,7 @@ impl World {
             let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
             return self.fail_call(call, now_ms + if is_cut { PEER_TIMEOUT_MS } else { 1 });
         };
-        let is_call = matches!(awaited, Awaited::Call { .. });
+        let is_call = matches!(awaited, AwaitedResponse::Call { .. });
         self.fail_call(call, now_ms + if is_call { CALL_TIMEOUT_MS } else { TIMEOUT_MS });
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         let is_lost = self.random.below(10_000) < self.faults.loss_per_myriad;
@@ -50,17 +50,17 @@ impl World {
         let from = Caller { run, address, connection };
         match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
             SendOutcome::Arrives { at_ms } => {
-                self.clock.at(at_ms, Event::Arrive { at, from, call, letter: request });
+                self.clock.at(at_ms, Event::Arrive { at, from, call, request });
             }
-            SendOutcome::Lost { detected_ms: told_ms, late_ms } => {
+            SendOutcome::Lost { detected_ms, late_ms } => {
                 self.summary.lost += 1;
-                self.fail_call(call, told_ms);
+                self.fail_call(call, detected_ms);
                 if let Some(late_ms) = late_ms {
                     self.summary.late += 1;
-                    self.clock.at(late_ms, Event::Arrive { at, from, call, letter: request });
+                    self.clock.at(late_ms, Event::Arrive { at, from, call, request });
                 }
-                let left_ms = late_ms.unwrap_or(now_ms).max(told_ms) + 1;
-                self.clock.at(left_ms, Event::Left { at, run, connection });
+                let left_ms = late_ms.unwrap_or(now_ms).max(detected_ms) + 1;
+                self.clock.at(left_ms, Event::PeerDisconnected { at, run, connection });
             }
         }
     }
@@ -76,7 +76,7 @@ impl World {
     pub(super) fn arrive(&mut self, at: NodeRun, from: &Caller, call: u64, request: PeerRequest) {
         let now_ms = self.clock.now_ms;
         if let PeerRequest::Changes(message) = &request {
-            let shown = |_: &Self| {
+            let line = |_: &Self| {
                 format!(
                     "node {} hears {}, life {}, on {}: {}",
                     at.host,
@@ -86,12 +86,12 @@ impl World {
                     describe(message)
                 )
             };
-            self.log(shown);
+            self.log(line);
         }
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
         match request {
-            PeerRequest::Greet => self.respond(at.host, call, Bytes::new()),
+            PeerRequest::Hello => self.respond(at.host, call, Bytes::new()),
             PeerRequest::Changes(message) => node.peers.on_message(tick_ms, from, call, message),
             PeerRequest::Call(message) => node.peers.on_call(from.run.node, call, message),
         }
@@ -99,9 +99,9 @@ impl World {
     }
 
     /// A node responds to a call.
-    pub(super) fn respond(&mut self, host: usize, call: u64, answer: Bytes) {
+    pub(super) fn respond(&mut self, host: usize, call: u64, response: Bytes) {
         let now_ms = self.clock.now_ms;
-        let Some(Pending { from, awaited: wanted, .. }) = self.calls.get(&call).copied() else {
+        let Some(Pending { from, awaited, .. }) = self.calls.get(&call).copied() else {
             return;
         };
         if self.links[host][from.host].is_cut(now_ms) {
@@ -111,13 +111,13 @@ impl World {
         let Some(node) = self.node(host) else { return };
         let is_settled = node.tick_ms(now_ms) >= SETTLED_MS;
         let identity = PeerIdentity { run: node.run, is_settled, serves: node.serves() };
-        let answer = match wanted {
-            Awaited::Greet { .. } => Reply::PeerIdentity(identity),
-            Awaited::Changes { .. } => Reply::Changes(answer, identity.run.incarnation),
-            Awaited::Call { .. } => Reply::Call(answer),
+        let response = match awaited {
+            AwaitedResponse::Hello { .. } => Reply::PeerIdentity(identity),
+            AwaitedResponse::Changes { .. } => Reply::Changes(response, identity.run.incarnation),
+            AwaitedResponse::Call { .. } => Reply::Call(response),
         };
         let at_ms = now_ms + self.random.between(0, self.faults.link_ms_max);
-        self.clock.at(at_ms, Event::Response { at: from, call, answer });
+        self.clock.at(at_ms, Event::Response { at: from, call, response });
     }
 
     /// A node receives the response to its call; `None` if the call failed.
@@ -127,18 +127,20 @@ impl World {
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
         match (pending.awaited, response) {
-            (Awaited::Greet { feed }, Some(Reply::PeerIdentity(identity))) => {
+            (AwaitedResponse::Hello { feed }, Some(Reply::PeerIdentity(identity))) => {
                 node.peers.on_hello(tick_ms, feed, Some(identity));
             }
-            (Awaited::Greet { feed }, _) => node.peers.on_hello(tick_ms, feed, None),
-            (Awaited::Changes { feed }, Some(Reply::Changes(response, incarnation))) => {
+            (AwaitedResponse::Hello { feed }, _) => node.peers.on_hello(tick_ms, feed, None),
+            (AwaitedResponse::Changes { feed }, Some(Reply::Changes(response, incarnation))) => {
                 node.peers.on_sent(tick_ms, feed, Some((response, incarnation)));
             }
-            (Awaited::Changes { feed }, _) => node.peers.on_sent(tick_ms, feed, None),
-            (Awaited::Call { core, call }, Some(Reply::Call(response))) => {
+            (AwaitedResponse::Changes { feed }, _) => node.peers.on_sent(tick_ms, feed, None),
+            (AwaitedResponse::Call { core, call }, Some(Reply::Call(response))) => {
                 node.peers.on_call_response(core, call, Some(response));
             }
-            (Awaited::Call { core, call }, _) => node.peers.on_call_response(core, call, None),
+            (AwaitedResponse::Call { core, call }, _) => {
+                node.peers.on_call_response(core, call, None)
+            }
         }
         self.run_peer_actions(at.host);
     }
@@ -154,9 +156,9 @@ pub(super) fn describe(message: &Bytes) -> String {
         Some(control) => format!("{control:?}"),
         None => change(bytes),
     };
-    let mut shown: Vec<String> = items.iter().map(item).collect();
-    shown.extend(digests.map(|of| format!("{} digests", of.digests.len())));
-    shown.join("; ")
+    let mut parts: Vec<String> = items.iter().map(item).collect();
+    parts.extend(digests.map(|range| format!("{} digests", range.digests.len())));
+    parts.join("; ")
 }
 
 fn change(item: &[u8]) -> String {

@@ -10,7 +10,7 @@ const LOST_MS: u64 = 12_000;
 /// An instance of a client with a connection. Its address is unique in the run.
 #[derive(Debug, Default)]
 struct InstanceHistory {
-    /// Since when every node has to know it.
+    /// The time from which every node must list it.
     since_ms: Option<u64>,
     /// When its client has lost its node.
     lost_ms: Option<u64>,
@@ -31,7 +31,7 @@ impl InstanceHistory {
 
 /// All instances by their texts, and the last list of each service that each host has served.
 #[derive(Debug, Default)]
-pub struct Truth {
+pub struct Oracle {
     /// An instance that a host has listed must stay listed and healthy while its client wants it.
     pub is_strict: bool,
     histories: BTreeMap<String, InstanceHistory>,
@@ -46,28 +46,28 @@ pub struct Truth {
 /// different times.
 type RunConn = (u64, ConnKey);
 
-impl Truth {
+impl Oracle {
     /// A node has confirmed a registration. `spread_ms`: how long the others need to know.
     pub fn registered(&mut self, text: &str, now_ms: u64, spread_ms: u64) {
-        let fate = self.histories.entry(text.to_owned()).or_default();
-        let was_lost = fate.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOST_MS);
-        if was_lost || fate.since_ms.is_none() {
-            fate.since_ms = Some(now_ms + spread_ms);
+        let history = self.histories.entry(text.to_owned()).or_default();
+        let was_lost = history.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOST_MS);
+        if was_lost || history.since_ms.is_none() {
+            history.since_ms = Some(now_ms + spread_ms);
         }
     }
 
     /// The client has lost its node, and with it what was not replicated yet.
     pub fn lost(&mut self, text: &str, now_ms: u64) {
-        if let Some(fate) = self.histories.get_mut(text) {
-            fate.lost_ms = fate.lost_ms.or(Some(now_ms));
-            fate.since_ms = fate.since_ms.filter(|since_ms| *since_ms <= now_ms);
+        if let Some(history) = self.histories.get_mut(text) {
+            history.lost_ms = history.lost_ms.or(Some(now_ms));
+            history.since_ms = history.since_ms.filter(|since_ms| *since_ms <= now_ms);
         }
     }
 
     /// All nodes have crashed: their last changes may not be in their files.
     pub fn all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
-        for fate in self.histories.values_mut() {
-            fate.since_ms = fate.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
+        for history in self.histories.values_mut() {
+            history.since_ms = history.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
         }
     }
 
@@ -78,50 +78,52 @@ impl Truth {
 
     /// A node has confirmed the removal. `lag_ms`: messages in flight arrive within this time.
     pub fn removed(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
-        if let Some(fate) = self.histories.get_mut(text) {
-            (fate.is_withdrawn, fate.removed_ms) = (true, Some(now_ms + lag_ms));
+        if let Some(history) = self.histories.get_mut(text) {
+            (history.is_withdrawn, history.removed_ms) = (true, Some(now_ms + lag_ms));
         }
     }
 
     /// Checks a list that a node serves. `is_calm`: it must not lack live instances.
     pub fn verify_list(
         &mut self,
-        (host, line): (usize, RunConn),
+        (host, conn): (usize, RunConn),
         service: &ServiceKey,
         list: &List,
         now_ms: u64,
         is_calm: bool,
     ) -> Result<(), String> {
         let before = self.served.entry((host, service.clone())).or_default();
-        let fates = &self.histories;
-        let is_live = |text: &&String| fates.get(*text).is_some_and(|fate| fate.is_live(now_ms));
+        let histories = &self.histories;
+        let is_live =
+            |text: &&String| histories.get(*text).is_some_and(|history| history.is_live(now_ms));
         if is_calm
             && list.hosts.is_empty()
             && let Some(text) = before.iter().find(is_live)
         {
             return Err(format!("node {host} empties {service:?}, though {text} is there"));
         }
-        let is_wanted = |text: &&String| fates.get(*text).is_some_and(|fate| !fate.is_withdrawn);
+        let is_wanted =
+            |text: &&String| histories.get(*text).is_some_and(|history| !history.is_withdrawn);
         let mut lost = before.difference(&list.hosts).chain(&list.unhealthy);
         if let Some(text) = lost.find(is_wanted).filter(|_| self.is_strict && is_calm) {
             return Err(format!("node {host} has lost the live {text} of {service:?}: {list:?}"));
         }
         for text in &list.hosts {
-            let removed_ms = fates.get(text).and_then(|fate| fate.removed_ms);
+            let removed_ms = histories.get(text).and_then(|history| history.removed_ms);
             let is_removed = removed_ms.is_some_and(|removed_ms| removed_ms <= now_ms);
-            if is_removed && self.delisted.contains(&(line, text.clone())) {
+            if is_removed && self.delisted.contains(&(conn, text.clone())) {
                 return Err(format!(
-                    "node {host} shows {text} of {service:?}, which was removed, on {line:?}: \
+                    "node {host} shows {text} of {service:?}, which was removed, on {conn:?}: \
                      {list:?} after {:?}",
-                    self.received.get(&(line, service.clone()))
+                    self.received.get(&(conn, service.clone()))
                 ));
             }
         }
         before.clone_from(&list.hosts);
-        let before = self.received.entry((line, service.clone())).or_default();
+        let before = self.received.entry((conn, service.clone())).or_default();
         for text in before.iter().filter(|text| !list.hosts.contains(*text)) {
-            if fates.get(text).is_some_and(|fate| fate.is_withdrawn) {
-                self.delisted.insert((line, text.clone()));
+            if histories.get(text).is_some_and(|history| history.is_withdrawn) {
+                self.delisted.insert((conn, text.clone()));
             }
         }
         before.clone_from(&list.hosts);

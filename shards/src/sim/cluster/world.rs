@@ -7,18 +7,18 @@ use crate::message::call::Call;
 use crate::message::effect::Effect;
 use crate::message::result::{CallError, CallResult};
 use crate::settings::PlantedBug;
-use crate::sim::client::Wire;
+use crate::sim::client::ServerMessage;
 use crate::sim::clock::Clock;
 use crate::sim::cluster::Summary;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::core_links::Connection;
-use crate::sim::cluster::events::{Awaited, Event, NodeRun, PeerRequest};
+use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest};
 use crate::sim::cluster::faults::Faults;
 use crate::sim::cluster::host::Host;
 use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::links::Link;
 use crate::sim::cluster::node::{FileTask, Node, Phase, Requester};
-use crate::sim::cluster::truth::Truth;
+use crate::sim::cluster::truth::Oracle;
 use crate::sim::random::Random;
 use crate::sim::reading::Decoded;
 use crate::sim::server::Input;
@@ -40,7 +40,7 @@ const BUSY_MS: u64 = 2;
 pub struct Pending {
     pub from: NodeRun,
     pub to: usize,
-    pub awaited: Awaited,
+    pub awaited: AwaitedResponse,
 }
 
 /// A simulated cluster with its clients.
@@ -59,7 +59,7 @@ pub struct World {
     pub clients: Vec<Client>,
     pub http_clients: Vec<HttpClient>,
     pub services: Vec<ServiceKey>,
-    pub truth: Truth,
+    pub truth: Oracle,
     pub trace: Vec<String>,
     pub summary: Summary,
     pub(super) bug: Option<PlantedBug>,
@@ -67,7 +67,7 @@ pub struct World {
     pub(super) sessions: u64,
     pub(super) ports: u16,
     /// Until then a fault may keep nodes from replicating all changes.
-    pub(super) troubled_until_ms: u64,
+    pub(super) disrupted_until_ms: u64,
     incarnations: u64,
     verbose: bool,
 }
@@ -78,13 +78,15 @@ impl World {
         let hosts = (0..).zip(&faults.cores);
         let ahead_ms: &[u64] = if faults.clocks_agree { &[0] } else { &[0, 0, 5_000, 3_600_000] };
         let hosts: Vec<Host> =
-            hosts.map(|(of, cores)| Host::new(of, *cores, random.pick(ahead_ms))).collect();
-        let beaters = 0..faults.http_clients;
+            hosts.map(|(number, cores)| Host::new(number, *cores, random.pick(ahead_ms))).collect();
+        let http_numbers = 0..faults.http_clients;
         Self {
             links: vec![vec![Link::default(); hosts.len()]; hosts.len()],
             hosts,
             clients: (0..faults.clients).map(|_| Client::default()).collect(),
-            http_clients: beaters.map(|of| HttpClient::new(random.pick(&services), of)).collect(),
+            http_clients: http_numbers
+                .map(|number| HttpClient::new(random.pick(&services), number))
+                .collect(),
             random,
             faults,
             clock: Clock::default(),
@@ -93,14 +95,14 @@ impl World {
             last_call: 0,
             requested_links: BTreeMap::new(),
             services,
-            truth: Truth::default(),
+            truth: Oracle::default(),
             trace: Vec::new(),
             summary: Summary::default(),
             bug,
             healed: false,
             sessions: 0,
             ports: 0,
-            troubled_until_ms: 0,
+            disrupted_until_ms: 0,
             incarnations: 0,
             verbose,
         }
@@ -150,41 +152,41 @@ impl World {
             Event::Save { at } => {
                 self.clock.at(now_ms + SAVE_MS, Event::Save { at });
                 let node = self.node(at.host).filter(|node| node.file_task.is_none());
-                if let Some(node) =
-                    node.filter(|of| matches!(of.phase, Phase::Serves | Phase::Stops))
-                {
+                if let Some(node) = node.filter(|node_state| {
+                    matches!(node_state.phase, Phase::Serving | Phase::Stopping)
+                }) {
                     node.save(now_ms);
                 }
                 self.schedule_turns(at.host);
             }
-            Event::Retry { at, asked } => {
-                self.request(at.host, asked);
+            Event::Retry { at, requester } => {
+                self.request(at.host, requester);
                 self.schedule_turns(at.host);
             }
             Event::End { at } => self.stopped(at.host),
-            Event::Call { at, client: beater, number, call } => {
+            Event::Call { at, client: client_index, number, call } => {
                 if let Some(node) = self.node(at.host) {
-                    node.call(Requester::HttpClient(beater, number), call, now_ms);
+                    node.call(Requester::HttpClient(client_index, number), call, now_ms);
                 }
                 self.schedule_turns(at.host);
             }
-            Event::Arrive { at, from, call, letter } => self.arrive(at, &from, call, letter),
+            Event::Arrive { at, from, call, request } => self.arrive(at, &from, call, request),
             Event::Packet { at, connection, packet } => self.receive_packet(at, connection, packet),
-            Event::Left { at, run, connection } => {
+            Event::PeerDisconnected { at, run, connection } => {
                 if let Some(node) = self.node(at.host) {
                     node.peers.on_disconnect(run, connection);
                 }
                 self.run_peer_actions(at.host);
             }
-            Event::Response { at, call, answer } => self.on_response(at, call, Some(answer)),
+            Event::Response { at, call, response } => self.on_response(at, call, Some(response)),
             Event::CallFailed { at, call } => self.on_response(at, call, None),
             Event::Start { host } => self.start(host),
-            Event::Fault => self.fault(),
+            Event::Fault => self.inject_next_fault(),
             Event::Act(client) => self.act(client),
             Event::Connect(client) => self.connect(client),
             Event::Switch(client) => self.switch(client),
             Event::Redo(client) => self.redo(client),
-            Event::HttpCall(beater) => self.send_http_call(beater),
+            Event::HttpCall(client_index) => self.send_http_call(client_index),
             Event::Deliver { client, session, wire } => {
                 return self.deliver(client, session, &wire);
             }
@@ -235,29 +237,29 @@ impl World {
     fn apply_effect(&mut self, at: NodeRun, core: Core, effect: Effect) -> Result<(), String> {
         match effect {
             Effect::Reply { conn, stream, body, .. } => {
-                let read = Decoded::new(&body);
-                self.verify_list(at, conn, &read)?;
-                self.send_to_client(at, conn, Wire::Reply(stream, read));
+                let decoded = Decoded::new(&body);
+                self.verify_list(at, conn, &decoded)?;
+                self.send_to_client(at, conn, ServerMessage::Reply(stream, decoded));
             }
             Effect::Push { conn, body } => {
-                let read = Decoded::new(&body);
-                self.verify_list(at, conn, &read)?;
-                self.send_to_client(at, conn, Wire::Push(read));
+                let decoded = Decoded::new(&body);
+                self.verify_list(at, conn, &decoded)?;
+                self.send_to_client(at, conn, ServerMessage::Push(decoded));
             }
             Effect::Close { conn, reason } => {
                 self.log(|_| format!("node {} closes {conn:?}: {reason:?}", at.host));
-                self.send_to_client(at, conn, Wire::Lost);
+                self.send_to_client(at, conn, ServerMessage::Lost);
                 let input = Input::Disconnected { conn };
                 self.clock.at(self.clock.now_ms + 1, Event::Input { at, core, input });
             }
-            Effect::ApiReply { ticket, answer } => self.replied(at, ticket, answer),
+            Effect::ApiReply { ticket, result } => self.replied(at, ticket, result),
             other => return Err(format!("node {}: {other:?}, which nobody wants", at.host)),
         }
         Ok(())
     }
 
-    fn verify_list(&mut self, at: NodeRun, conn: ConnKey, read: &Decoded) -> Result<(), String> {
-        let Some(list) = read.list() else { return Ok(()) };
+    fn verify_list(&mut self, at: NodeRun, conn: ConnKey, decoded: &Decoded) -> Result<(), String> {
+        let Some(list) = decoded.list() else { return Ok(()) };
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
         self.summary.lists += 1;
@@ -265,24 +267,26 @@ impl World {
         let is_ready = self.hosts[at.host]
             .node
             .as_ref()
-            .is_some_and(|of| of.assessment.replacements.is_empty());
+            .is_some_and(|node| node.assessment.replacements.is_empty());
         let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm && is_ready);
-        let line = (at.incarnation, conn);
-        self.truth.verify_list((at.host, line), service, &list, now_ms, is_calm)
+        let run_conn = (at.incarnation, conn);
+        self.truth.verify_list((at.host, run_conn), service, &list, now_ms, is_calm)
     }
 
-    fn send_to_client(&mut self, at: NodeRun, conn: ConnKey, wire: Wire) {
+    fn send_to_client(&mut self, at: NodeRun, conn: ConnKey, wire: ServerMessage) {
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         let Some(node) = &self.hosts[at.host].node else { return };
         let client = node.servers[usize::from(conn.home.0.0)].client_of(conn);
         let Some(client) = client else { return };
-        let of = &mut self.clients[client];
-        let is_it = of.at == Some(at);
-        let Some(online) = of.online.as_mut().filter(|online| is_it && online.conn == conn) else {
+        let state = &mut self.clients[client];
+        let is_same_run = state.at == Some(at);
+        let Some(online) =
+            state.online.as_mut().filter(|online| is_same_run && online.conn == conn)
+        else {
             return;
         };
         online.to_client_ms = online.to_client_ms.max(self.clock.now_ms + delay_ms);
-        let event = Event::Deliver { client, session: of.session, wire };
+        let event = Event::Deliver { client, session: state.session, wire };
         self.clock.at(online.to_client_ms, event);
     }
 
@@ -302,11 +306,11 @@ impl World {
     }
 
     /// Handles the result of a call to the cores.
-    fn replied(&mut self, at: NodeRun, ticket: u32, answer: CallResult) {
+    fn replied(&mut self, at: NodeRun, ticket: u32, result: CallResult) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return };
         let tick_ms = node.tick_ms(now_ms);
-        match (node.requesters.remove(&ticket), answer) {
+        match (node.requesters.remove(&ticket), result) {
             (Some(Requester::HttpClient(client, number)), CallResult::Heartbeat { .. })
                 if node.assessment.hides_heartbeats() =>
             {
@@ -316,16 +320,16 @@ impl World {
                     &CallResult::Rejected(CallError::busy("no quorum")),
                 );
             }
-            (Some(Requester::HttpClient(client, number)), answer) => {
-                self.on_http_result(client, number, &answer)
+            (Some(Requester::HttpClient(client, number)), result) => {
+                self.on_http_result(client, number, &result)
             }
             (Some(Requester::Job { job, core, .. }), CallResult::Distro(reply)) => {
                 node.peers.on_reply(tick_ms, job, core, *reply);
                 self.run_peer_actions(at.host);
             }
             (Some(Requester::FileTask { core, .. }), CallResult::Distro(reply)) => {
-                if let Some(chore) = node.file_task_replied(core, *reply, now_ms) {
-                    self.file_task_done(at.host, chore);
+                if let Some(task) = node.file_task_replied(core, *reply, now_ms) {
+                    self.file_task_done(at.host, task);
                 }
             }
             (Some(Requester::Link { connection, .. }), CallResult::Distro(reply)) => {
@@ -334,32 +338,37 @@ impl World {
                 }
             }
             (Some(Requester::Redirect), _) => {}
-            (Some(asked), _) => self.clock.at(now_ms + BUSY_MS, Event::Retry { at, asked }),
+            (Some(requester), _) => self.clock.at(now_ms + BUSY_MS, Event::Retry { at, requester }),
             (None, _) => {}
         }
     }
 
     /// Executes a node's pending peer actions.
     pub(super) fn run_peer_actions(&mut self, host: usize) {
-        while let Some(act) = self.node(host).and_then(|node| node.peers.next_action()) {
-            match act {
+        while let Some(action) = self.node(host).and_then(|node| node.peers.next_action()) {
+            match action {
                 PeerAction::Request { job, core, request } => {
                     self.request(host, Requester::Job { job, core, request });
                 }
                 PeerAction::Hello { feed, to } => {
-                    self.send_to_peer(host, &to, PeerRequest::Greet, Awaited::Greet { feed });
+                    self.send_to_peer(
+                        host,
+                        &to,
+                        PeerRequest::Hello,
+                        AwaitedResponse::Hello { feed },
+                    );
                 }
                 PeerAction::Send { feed, to, message } => {
                     self.send_to_peer(
                         host,
                         &to,
                         PeerRequest::Changes(message),
-                        Awaited::Changes { feed },
+                        AwaitedResponse::Changes { feed },
                     );
                 }
                 PeerAction::Call { to, core, call } => {
-                    let wanted = Awaited::Call { core, call: call.call };
-                    self.send_to_peer(host, &to, PeerRequest::Call(call.encode()), wanted);
+                    let awaited = AwaitedResponse::Call { core, call: call.call };
+                    self.send_to_peer(host, &to, PeerRequest::Call(call.encode()), awaited);
                 }
                 PeerAction::Connect { link, to, run, slots, .. } => {
                     self.connect_link(host, link, (&to, run), slots);
@@ -370,11 +379,9 @@ impl World {
                 PeerAction::Overflowed { to } => {
                     self.log(|_| format!("node {host} overflows to {to}"))
                 }
-                PeerAction::Respond { number, response: answer } => {
-                    self.respond(host, number, answer)
-                }
+                PeerAction::Respond { number, response } => self.respond(host, number, response),
                 PeerAction::Deferred { node, services } => {
-                    self.summary.spared += u64::from(services);
+                    self.summary.deferred_services += u64::from(services);
                     self.log(|_| format!("node {host} spares {services} services of {node}"));
                 }
                 PeerAction::Returning { node, outstanding } => {
@@ -395,9 +402,9 @@ impl World {
         }
         self.incarnations += 1;
         let (incarnation, now_ms, bug) = (self.incarnations, self.clock.now_ms, self.bug);
-        let of = &mut self.hosts[host];
-        let file = of.file.clone();
-        let node = of.start(incarnation, now_ms, bug);
+        let state = &mut self.hosts[host];
+        let file = state.file.clone();
+        let node = state.start(incarnation, now_ms, bug);
         let loads = node.load(file, now_ms);
         self.log(|_| format!("node {host} starts, life {incarnation}"));
         let at = NodeRun { host, incarnation };
@@ -415,7 +422,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host) else { return };
         let since_ms = node.tick_ms(now_ms);
-        node.phase = Phase::TakesOver { since_ms };
+        node.phase = Phase::Syncing { since_ms };
         node.peers.start(node.run.node);
         node.peers.set_addresses(since_ms, &others);
         let at = NodeRun { host, incarnation: node.run.incarnation };
@@ -442,11 +449,11 @@ impl World {
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
         node.peers.tick(tick_ms);
-        if let Phase::TakesOver { since_ms } = node.phase
-            && let Some(instances) = node.peers.taken_over(tick_ms - since_ms)
+        if let Phase::Syncing { since_ms } = node.phase
+            && let Some(instances) = node.peers.take_over_status(tick_ms - since_ms)
         {
             if instances == InstanceSync::Complete && node.last_run.is_some() {
-                node.phase = Phase::Clears;
+                node.phase = Phase::Clearing;
                 node.clear(PurgeScope::All, now_ms);
             } else {
                 self.serve(at.host, instances);
@@ -461,9 +468,9 @@ impl World {
         let now_ms = self.clock.now_ms;
         self.log(|_| format!("node {host} serves"));
         let Some(node) = self.node(host) else { return };
-        node.phase = Phase::Serves;
+        node.phase = Phase::Serving;
         node.peers.serve(instances);
-        node.serves_ms = now_ms;
+        node.serving_since_ms = now_ms;
         for core in (0..node.map.cores).map(Core) {
             node.put(core, Input::Started, now_ms);
         }
@@ -472,8 +479,8 @@ impl World {
     fn file_task_done(&mut self, host: usize, task: FileTask) {
         let phase = self.node(host).map(|node| node.phase);
         match phase {
-            Some(Phase::Loads) => self.start_sync(host),
-            Some(Phase::Clears) => self.serve(host, InstanceSync::Complete),
+            Some(Phase::Loading) => self.start_sync(host),
+            Some(Phase::Clearing) => self.serve(host, InstanceSync::Complete),
             _ if task.writes => self.hosts[host].file = task.pages,
             _ => {}
         }

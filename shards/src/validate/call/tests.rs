@@ -28,8 +28,8 @@ fn register(name: Name, instance: Instance<'static>) -> Call {
     Call::Register { name, instance }
 }
 
-fn pairs(given: &[(&'static str, &'static str)]) -> Pairs<'static> {
-    given.iter().copied().collect()
+fn pairs(entries: &[(&'static str, &'static str)]) -> Pairs<'static> {
+    entries.iter().copied().collect()
 }
 
 #[test]
@@ -49,8 +49,8 @@ fn registrations_are_checked_in_nacos_order() {
         |cluster: &'static str| Instance { cluster_name: Some(cluster.into()), ..instance() };
     let weight = |weight: f64| Instance { weight, ..instance() };
     let port = |port: i64| Instance { port, ..instance() };
-    let beats = pairs(&[("preserved.heart.beat.interval", "20000")]);
-    let heavy = pairs(&[("k", "v")]);
+    let slow_heartbeat = pairs(&[("preserved.heart.beat.interval", "20000")]);
+    let metadata = pairs(&[("k", "v")]);
     type Case = (&'static str, Instance<'static>, Option<(ErrorKind, Code, bool)>);
     let table: &[Case] = &[
         ("s", instance(), None),
@@ -71,27 +71,29 @@ fn registrations_are_checked_in_nacos_order() {
         ("s", weight(f64::NAN), Some((ErrorKind::Invalid, Code::WeightError, false))),
         (
             "s",
-            Instance { metadata: beats, ..instance() },
+            Instance { metadata: slow_heartbeat, ..instance() },
             Some((ErrorKind::Invalid, Code::ParameterValidateError, false)),
         ),
-        ("s", Instance { ephemeral: false, metadata: heavy, ..instance() }, None),
+        ("s", Instance { ephemeral: false, metadata, ..instance() }, None),
     ];
-    for (service, given, expected) in table {
-        let refused = accepted(register(name(service), given.clone())).err();
-        let seen = refused.as_ref().map(|refused| (refused.reason, refused.code, refused.plain));
-        assert_eq!(seen, *expected, "{service} {given:?} {refused:?}");
+    for (service, input, expected) in table {
+        let error = accepted(register(name(service), input.clone())).err();
+        let seen = error.as_ref().map(|error| (error.reason, error.code, error.plain));
+        assert_eq!(seen, *expected, "{service} {input:?} {error:?}");
     }
 }
 
 #[test]
 fn instance_gets_default_cluster_and_minimum_weight() {
-    let given = Instance { weight: 0.001, ..instance() };
-    let Ok(CheckedCall::Register { host, timeouts: beats, .. }) =
-        accepted(register(name("s"), given))
+    let input = Instance { weight: 0.001, ..instance() };
+    let Ok(CheckedCall::Register { host, timeouts, .. }) = accepted(register(name("s"), input))
     else {
         panic!("legal")
     };
-    assert_eq!((host.weight(), host.cluster(), beats), (0.01, "DEFAULT", HeartbeatTimes::DEFAULT));
+    assert_eq!(
+        (host.weight(), host.cluster(), timeouts),
+        (0.01, "DEFAULT", HeartbeatTimes::DEFAULT)
+    );
 }
 
 #[test]
@@ -116,22 +118,23 @@ fn stored_fields_are_limited_without_param_check() {
             ephemeral: false,
         },
     ] {
-        let refused = accepted_by(call, &rules).unwrap_err();
-        assert_eq!(refused.reason, ErrorKind::Invalid, "{}", refused.text);
+        let error = accepted_by(call, &rules).unwrap_err();
+        assert_eq!(error.reason, ErrorKind::Invalid, "{}", error.text);
     }
     assert!(accepted_by(Call::Delete { name: name("a b") }, &rules).is_ok());
 }
 
 #[test]
 fn heartbeat_may_carry_an_instance() {
-    let beat = |instance| Call::Heartbeat { name: name("s"), address: address("1", 80), instance };
-    match accepted(beat(Some(instance()))).unwrap() {
+    let heartbeat =
+        |instance| Call::Heartbeat { name: name("s"), address: address("1", 80), instance };
+    match accepted(heartbeat(Some(instance()))).unwrap() {
         CheckedCall::Heartbeat { register: Some((host, _)), .. } => assert_eq!(host.port(), 80),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(accepted(beat(None)), Ok(CheckedCall::Heartbeat { register: None, .. })));
+    assert!(matches!(accepted(heartbeat(None)), Ok(CheckedCall::Heartbeat { register: None, .. })));
     let wrong = Instance { weight: -1.0, ..instance() };
-    assert!(accepted(beat(Some(wrong))).is_err());
+    assert!(accepted(heartbeat(Some(wrong))).is_err());
 }
 
 #[test]
@@ -142,11 +145,11 @@ fn edits_are_checked_as_registrations_are() {
         edit,
         mode: EditMode::Replace,
     };
-    let heavy = Pairs(vec![("k".into(), "v".repeat(2_000).into())]);
-    let refused = accepted(edit(Edit { metadata: Some(heavy), ..Edit::default() })).unwrap_err();
-    assert!(refused.plain, "{}", refused.text);
-    let refused = accepted(edit(Edit { weight: Some(1e9), ..Edit::default() })).unwrap_err();
-    assert_eq!(refused.code, Code::WeightError);
+    let oversized = Pairs(vec![("k".into(), "v".repeat(2_000).into())]);
+    let error = accepted(edit(Edit { metadata: Some(oversized), ..Edit::default() })).unwrap_err();
+    assert!(error.plain, "{}", error.text);
+    let error = accepted(edit(Edit { weight: Some(1e9), ..Edit::default() })).unwrap_err();
+    assert_eq!(error.code, Code::WeightError);
     match accepted(edit(Edit::default())).unwrap() {
         CheckedCall::Edit { address, .. } => assert_eq!(&*address.cluster, "DEFAULT"),
         other => panic!("{other:?}"),
@@ -156,7 +159,7 @@ fn edits_are_checked_as_registrations_are() {
 /// `http-api.md` 3.5.
 #[test]
 fn datagram_support_depends_on_agent() {
-    for (agent, takes) in [
+    for (agent, expected) in [
         ("Nacos-Java-Client:v1.4.8", true),
         ("Nacos-Java-Client:v0.1.0", true),
         ("Nacos-Java-Client:v0.0.9", false),
@@ -172,6 +175,6 @@ fn datagram_support_depends_on_agent() {
         ("curl/8.0", false),
         ("", false),
     ] {
-        assert_eq!(accepts_datagrams(agent), takes, "{agent}");
+        assert_eq!(accepts_datagrams(agent), expected, "{agent}");
     }
 }

@@ -19,7 +19,7 @@ fn publish_of(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String)
 }
 
 fn accepted(json: &str) -> Bytes {
-    publish_of(json, &ConfigSettings::default()).unwrap_or_else(|refusal| panic!("{refusal:?}"))
+    publish_of(json, &ConfigSettings::default()).unwrap_or_else(|rejection| panic!("{rejection:?}"))
 }
 
 fn body(members: &str) -> String {
@@ -135,10 +135,10 @@ fn handler_checks_apply_without_param_check() {
     let rules = ConfigSettings { param_check: false, ..ConfigSettings::default() };
     let json = |data_id: &str| format!(r#"{{"dataId":"{data_id}","group":"g","content":"c"}}"#);
     assert!(publish_of(&json("déjà"), &rules).is_ok(), "letters are letters");
-    let refused = |data_id: &str| publish_of(&json(data_id), &rules).unwrap_err();
-    assert_eq!(refused("a+b"), (400, "invalid dataId : a+b".to_owned()));
-    assert_eq!(refused("😀"), (400, "invalid dataId : 😀".to_owned()));
-    assert_eq!(refused(&"x".repeat(70_000)).0, 400);
+    let rejection = |data_id: &str| publish_of(&json(data_id), &rules).unwrap_err();
+    assert_eq!(rejection("a+b"), (400, "invalid dataId : a+b".to_owned()));
+    assert_eq!(rejection("😀"), (400, "invalid dataId : 😀".to_owned()));
+    assert_eq!(rejection(&"x".repeat(70_000)).0, 400);
 }
 
 #[test]

@@ -22,7 +22,6 @@ pub const NO_APP: &str = "unknown";
 /// Pause between steps of a table scan, so that the core can serve its clients.
 const STEP_PAUSE: Duration = Duration::from_micros(100);
 
-/// The data of one client, depending on its kind.
 pub enum ClientData {
     Connection(Box<ConnectionRow>),
     /// Everything that an HTTP client publishes and polls, on all cores.
@@ -64,12 +63,8 @@ pub fn address_text(row: &SubscriberRow) -> String {
     if row.port == 0 { row.ip.clone() } else { format!("{}:{}", row.ip, row.port) }
 }
 
-/// Finds a client by its id.
-///
-/// # Errors
-/// 404: there is none.
 pub async fn client(api: &Api, id: &str, version: Version) -> Result<ClientData, CallError> {
-    let found = match parse_id(id) {
+    let data = match parse_id(id) {
         Some((address, true)) => {
             let mut rows = Vec::new();
             let mut scan = AddressScan::for_address(address);
@@ -88,24 +83,21 @@ pub async fn client(api: &Api, id: &str, version: Version) -> Result<ClientData,
             row.map(|row| ClientData::Connection(Box::new(row)))
         }
     };
-    found.ok_or_else(|| unknown_client(id, version))
+    data.ok_or_else(|| unknown_client(id, version))
 }
 
 /// Finds a connection by its id, whether it is a naming client or not.
 pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, CallError> {
-    let mut found = None;
+    let mut result = None;
     connections(api, Some(id), |row| {
-        found = Some(row);
+        result = Some(row);
         Ok(())
     })
     .await?;
-    Ok(found)
+    Ok(result)
 }
 
 /// Calls `each` for all connections that are set up, or for the one with this id.
-///
-/// # Errors
-/// An error of `each`, or a core that does not respond.
 pub async fn connections(
     api: &Api,
     id: Option<&str>,
@@ -169,8 +161,8 @@ pub async fn for_each_persistent(
     for slot in 0..SLOTS {
         let table = api.tables.services().slot(slot);
         for entry in &table.entries {
-            for kept in &entry.instances {
-                each(&entry.key, kept)?;
+            for instance in &entry.instances {
+                each(&entry.key, instance)?;
             }
             visits += 1 + entry.instances.len();
         }
@@ -253,7 +245,6 @@ pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>,
     Ok(sorted)
 }
 
-/// The services that a connection subscribes to.
 pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow>, CallError> {
     let mut rows = Vec::new();
     let mut from = Some(None);

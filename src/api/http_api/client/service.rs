@@ -6,7 +6,7 @@ use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Outcome, identity, memory, unexpected_reply};
-use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::{Call, MustExist, Name};
@@ -94,9 +94,9 @@ pub async fn subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document
     for core in api.core_query.cores() {
         let mut at = Some(Cursor::default());
         while let Some(cursor) = at {
-            let which = ServiceFilter::One(key.clone());
+            let services = ServiceFilter::One(key.clone());
             let (rows, next) =
-                query_subscribers(api, core, which, cursor, INSPECTION_ROWS_MAX).await?;
+                query_subscribers(api, core, services, cursor, INSPECTION_ROWS_MAX).await?;
             let matching = rows.into_iter().filter(|row| filter.matches(&row.ip, row.port.into()));
             all.extend(matching);
             check_row_limit(api, all.len())?;
@@ -135,18 +135,18 @@ pub(super) async fn query_subscribers(
 /// `service/names`: the listed services of one or all namespaces whose grouped name matches.
 pub async fn names(api: &Api, input: &Input<'_>) -> Outcome {
     let expression = input.get("expr").unwrap_or_default();
-    let mut found = readable_services(api, input, expression, ServiceKey::grouped).await?;
+    let mut service_names = readable_services(api, input, expression, ServiceKey::grouped).await?;
     if let Some(namespace) = input.get("namespaceId") {
-        found.0.entry(namespace.to_owned()).or_default();
+        service_names.0.entry(namespace.to_owned()).or_default();
     }
-    found.into_reply("META-INF/services", input)
+    service_names.into_reply("META-INF/services", input)
 }
 
 /// Names of services, by namespace.
 pub struct ServiceNames(BTreeMap<String, BTreeSet<String>>);
 
 impl ServiceNames {
-    /// An object with the names in this member, and their number in `count`.
+    /// Responds with an object that has the names under `member` and their number under `count`.
     pub fn into_reply(self, member: &str, input: &Input<'_>) -> Outcome {
         let count: usize = self.0.values().map(BTreeSet::len).sum();
         let mut document = Document::default().text(format!(r#"{{"count":{count},"{member}":{{"#));
@@ -168,7 +168,7 @@ pub async fn readable_services(
 ) -> Result<ServiceNames, CallError> {
     let _walking = api.searches.acquire()?;
     let namespace = input.get("namespaceId");
-    let mut found = BTreeMap::<String, BTreeSet<String>>::new();
+    let mut by_namespace = BTreeMap::<String, BTreeSet<String>>::new();
     let mut count = 0;
     for core in api.core_query.cores() {
         let mut from = Some(0);
@@ -184,7 +184,7 @@ pub async fn readable_services(
                 if matches(expression, key.grouped())
                     && may_read(api, input, (key.namespace(), key.group(), key.service()))
                 {
-                    let names = found.entry(row.service.namespace().to_owned()).or_default();
+                    let names = by_namespace.entry(row.service.namespace().to_owned()).or_default();
                     names.insert(name(key).to_owned());
                     count += 1;
                 }
@@ -193,7 +193,7 @@ pub async fn readable_services(
             from = next;
         }
     }
-    Ok(ServiceNames(found))
+    Ok(ServiceNames(by_namespace))
 }
 
 /// Whether the user may read a service; a blank part stands for all.
@@ -205,7 +205,7 @@ pub(super) fn may_read(
     api.is_allowed(
         input,
         Action::Read,
-        &Resource::Item { namespace, group, kind: Kind::Naming, name },
+        &Resource::Item { namespace, group, kind: ResourceKind::Naming, name },
     )
 }
 
@@ -253,8 +253,8 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
     let hosts = match api.instances(call, |view, filter| view.hosts_body(filter, false)).await {
         Ok(hosts) => hosts,
         // An unknown service has no instances.
-        Err(refused) if refused.reason == ErrorKind::NotFound => bytes::Bytes::from_static(b"[]"),
-        Err(refused) => return Err(refused),
+        Err(error) if error.reason == ErrorKind::NotFound => bytes::Bytes::from_static(b"[]"),
+        Err(error) => return Err(error),
     };
     let statuses = memory::parse_json(hosts.len(), move || {
         let status = |host: HostStatus| format!("{}:{}_{}", host.ip, host.port, host.healthy);

@@ -1,4 +1,4 @@
-//! The subscribers of a service in pages: `service/subscribers`. Each node knows its own.
+//! The paginated subscribers of a service: `service/subscribers`. Each node tracks only its own.
 
 use super::find::address_text;
 use super::service::{key, may_read, query_subscribers};
@@ -23,7 +23,6 @@ const PAGE_SIZE_MAX: i64 = 1_000;
 /// Above this, connections of the same client are listed separately.
 const MERGED_MAX: u64 = 100_000;
 
-/// Selects the services whose subscribers are listed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SubscriberQuery {
     name: ResourceName,
@@ -225,9 +224,9 @@ async fn merged_page(
     for core in api.core_query.cores() {
         let mut at = Some(Cursor::default());
         while let Some(cursor) = at {
-            let (found, next) =
+            let (batch, next) =
                 query_subscribers(api, core, filter.clone(), cursor, INSPECTION_ROWS_MAX).await?;
-            for row in found {
+            for row in batch {
                 let number = seen.len() as u64;
                 let (agent, app) = (row.agent.clone(), row.app.clone());
                 let is_new = seen.insert((row.service.clone(), address_text(&row), agent, app));

@@ -2,9 +2,9 @@
 //! `.metadata.yml` or the older `.meta.yml`.
 //!
 //! Uploaded files are untrusted: the number and the total size of entries are limited, and names
-//! are never used as paths. People also unpack, edit and repack these files, and their systems and
-//! editors add files. Entries that are not configs are reported and do not prevent the import of
-//! the others. Unpacking is slow, so it runs as a job.
+//! are never used as paths. Users also unpack, edit and repack these files, and their tools add
+//! files. Entries that are not configs are reported and do not prevent the import of the others.
+//! Unpacking is slow, so it runs as a job.
 
 mod metadata;
 mod path;
@@ -42,7 +42,6 @@ const OLD_METADATA: &str = ".meta.yml";
 /// The reason given for entries that are neither configs nor metadata.
 const INVALID_PATH: &str = "invalid path: expected GROUP/DATA_ID";
 
-/// One config in an archive.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Item {
     pub data_id: String,
@@ -54,7 +53,6 @@ pub struct Item {
     pub tags: String,
 }
 
-/// The metadata format of an archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetadataFormat {
     /// `.meta.yml`: application names only.
@@ -63,7 +61,6 @@ pub enum MetadataFormat {
     New,
 }
 
-/// The content of an imported file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct UnpackedArchive {
     pub items: Vec<Item>,
@@ -79,14 +76,13 @@ pub struct UnrecognizedEntry {
     pub missing_from: Option<MissingFrom>,
 }
 
-/// Which of the metadata and the files lacks a config that the other has.
+/// Where a config is missing: in the metadata or among the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingFrom {
     Metadata,
     File,
 }
 
-/// Why a whole archive is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
     /// Not a zip file, or too large.
@@ -106,8 +102,8 @@ struct ChunkSender(mpsc::SyncSender<Vec<u8>>);
 
 impl Write for ChunkSender {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let too_much = |_| io::Error::other("the zip writer exceeded its output queue");
-        self.0.try_send(bytes.to_vec()).map_err(too_much)?;
+        let queue_full = |_| io::Error::other("the zip writer exceeded its output queue");
+        self.0.try_send(bytes.to_vec()).map_err(queue_full)?;
         Ok(bytes.len())
     }
 
@@ -138,9 +134,6 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
     }
 
     /// The next chunk, of at most `CHUNK_BYTES`; empty at the end.
-    ///
-    /// # Errors
-    /// The zip format cannot represent the configs.
     pub fn next_chunk(&mut self) -> io::Result<Vec<u8>> {
         loop {
             if let Ok(chunk) = self.chunks.try_recv() {
@@ -187,7 +180,6 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
     }
 }
 
-/// One file in the zip.
 #[derive(Debug, PartialEq, Eq)]
 struct Entry {
     /// The name as stored in the zip.
@@ -200,9 +192,6 @@ struct Entry {
 type Entries = BTreeMap<String, Entry>;
 
 /// Reads an archive. Without `allow_old`, only [`MetadataFormat::New`] is accepted.
-///
-/// # Errors
-/// See [`ArchiveError`].
 pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveError> {
     let mut entries = strip_top_dir(entries(bytes, CONTENTS_BYTES_MAX)?);
     let mut text_of = |name: &str| {
@@ -252,7 +241,7 @@ fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
         let path = format!("{}/{}", item.group, item.data_id);
         let encoded = path::encode(&item.group, &item.data_id);
         let path = if entries.contains_key(&encoded) { encoded } else { path };
-        let (name, reason, gap) = match entries.remove(&path) {
+        let (name, reason, missing) = match entries.remove(&path) {
             Some(entry) if parts(&path).is_none() => (entry.name, INVALID_PATH.to_owned(), None),
             Some(Entry { name, text: Err(reason) }) => (name, reason, None),
             Some(Entry { text: Ok(content), .. }) => {
@@ -265,7 +254,7 @@ fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
                 (path, reason, Some(MissingFrom::File))
             }
         };
-        unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: gap });
+        unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: missing });
     }
     let unlisted = |Entry { name, .. }| UnrecognizedEntry {
         // As in Nacos, entries nested deeper than configs are reported by name only.

@@ -10,10 +10,10 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_proto::text::Pairs;
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::applies::Apply;
-use nacre_shards::durable::baseline::Unsupported;
+use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::Call;
@@ -32,7 +32,7 @@ struct Body<T> {
     apply: Option<LogEntry>,
 }
 
-/// An [`Apply`].
+/// The JSON form of an [`Apply`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LogEntry {
@@ -115,7 +115,7 @@ fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
 
 pub async fn apply(api: &Api, input: &Input<'_>) -> HandlerResult {
     let result = submit(api, input).await;
-    if matches!(&result, Err(HandlerError::Rejected(refused)) if refused.reason == ErrorKind::TooLarge)
+    if matches!(&result, Err(HandlerError::Rejected(error)) if error.reason == ErrorKind::TooLarge)
     {
         api.metrics.0.inc(Counter::LimitConfigBatch);
     }
@@ -149,12 +149,12 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
         items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
     };
     api.info.plugins.prepare_batch(&api.tables, &mut batch).await?;
-    let call = config::Call::Batch { batch: Box::new(batch), by: author(input) };
+    let call = config::Call::Batch { batch: Box::new(batch), source: author(input) };
     match api.call_shard(Call::Config(call)).await? {
         CallResult::Done => {}
-        answer => commit_result(answer).map_err(|refused| match refused.code {
-            Code::ResourceConflict => CallError { reason: ErrorKind::Conflict, ..refused },
-            _ => refused,
+        reply => commit_result(reply).map_err(|error| match error.code {
+            Code::ResourceConflict => CallError { reason: ErrorKind::Conflict, ..error },
+            _ => error,
         })?,
     }
     Ok(done(input.version))
@@ -166,7 +166,8 @@ async fn authorize(
     input: &Input<'_>,
     [group, name]: [&str; 2],
 ) -> Result<(), HandlerError> {
-    let resource = Resource::Item { namespace: namespace(input), group, kind: Kind::Config, name };
+    let resource =
+        Resource::Item { namespace: namespace(input), group, kind: ResourceKind::Config, name };
     let claims = input.claims.as_deref();
     let allowed: Result<(), Denial> = async {
         claims.map_or(Ok(()), |claims| {
@@ -187,8 +188,8 @@ async fn authorize(
     })
 }
 
-/// The baselines of the readable configs of a namespace and the applies of one source, or why the
-/// store keeps none.
+/// The baselines of a namespace's readable configs and the apply log of one source, or the reason
+/// why the store does not support them.
 pub async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
     api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
@@ -197,8 +198,8 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(unexpected_reply().into());
     };
     let unsupported = all.as_ref().err().map(|reason| match reason {
-        Unsupported::Database => "database",
-        Unsupported::ClusterVersion => "clusterVersion",
+        BaselinesUnsupported::Database => "database",
+        BaselinesUnsupported::ClusterVersion => "clusterVersion",
     });
     let (all, reader) = (all.unwrap_or_default(), ReadAccess::new(api, input));
     let mut readable = Vec::new();

@@ -7,14 +7,14 @@ use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, response};
 use nacre_proto::code::Code;
 use nacre_shards::durable::capacity::Capacity;
-use nacre_shards::durable::command::{Scope, Sizes};
+use nacre_shards::durable::command::{CapacityLimits, Scope};
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate;
-use nacre_shards::validate::read::serving;
+use nacre_shards::validate::read::check_ready;
 use nacre_transport::http1::date::iso_date;
 use serde_json::json;
 
@@ -59,11 +59,11 @@ async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Cap
 }
 
 /// Returns the quota and its usage. A stored 0 means the default, which is returned instead.
-pub async fn show(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = subject(api, input)?;
     let capacity = stored_capacity(api, scope, id).await?;
     let sizes = capacity.map(|capacity| capacity.sizes).unwrap_or_default();
-    serving(&api.tables)?;
+    check_ready(&api.tables)?;
     let usage = [api.tables.names(), api.tables.internal_names()].map(|names| match scope {
         Scope::Namespace => names.namespace_range(id).len(),
         Scope::Group => names.group_range(PUBLIC, id).len(),
@@ -94,8 +94,8 @@ pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = subject(api, input)?;
     let mut sizes =
         stored_capacity(api, scope, id).await?.map(|stored| stored.sizes).unwrap_or_default();
-    let Sizes { quota, content_bytes, aggregate_count, aggregate_bytes } = &mut sizes;
-    let mut is_given = false;
+    let CapacityLimits { quota, content_bytes, aggregate_count, aggregate_bytes } = &mut sizes;
+    let mut has_value = false;
     for (name, size) in [
         ("quota", quota),
         ("maxSize", content_bytes),
@@ -105,12 +105,12 @@ pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
         if input.get(name).is_none() {
             continue;
         }
-        is_given = true;
+        has_value = true;
         let value = input.integer(name, 0)?;
         let text = || CallError::invalid(format!("'{name}' must not be negative: {value}"));
         *size = u32::try_from(value).map_err(|_| text())?;
     }
-    if !is_given {
+    if !has_value {
         let text = "At least one of the parameters(quota, maxSize, maxAggrCount or maxAggrSize) \
                     must be provided";
         return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text).into());

@@ -10,12 +10,12 @@ use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, response};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
-use nacre_shards::auth::{Denial, Kind};
+use nacre_shards::auth::{Denial, ResourceKind};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::names::{Names, Scan};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigKey, ConfigName};
-use nacre_shards::validate::read::serving;
+use nacre_shards::validate::read::check_ready;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -23,7 +23,6 @@ use std::sync::Arc;
 /// Configs compared per response: some tens of milliseconds.
 const COMPARED_MAX: usize = 50_000;
 
-/// The parameters of a comparison.
 struct Comparison {
     tables: Arc<Tables>,
     reader: ReadAccess,
@@ -46,9 +45,9 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
         })
     });
     let from = from.transpose()?;
-    serving(&api.tables)?;
+    check_ready(&api.tables)?;
     let reader = ReadAccess::new(api, input);
-    if !namespaces.iter().all(|namespace| reader.reads_in(namespace)) {
+    if !namespaces.iter().all(|namespace| reader.may_read_in(namespace)) {
         return Err(HandlerError::Response(Box::new(identity::denied(
             Denial::Forbidden,
             input.path,
@@ -57,8 +56,8 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let group = input.get("groupName").map(|group| group.trim().to_owned());
     let _searching = api.searches.acquire()?;
     let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
-    let found = jobs::run("search", move || comparison.run(from)).await?;
-    Ok(response::result(found.to_string().as_bytes()))
+    let result = jobs::run("search", move || comparison.run(from)).await?;
+    Ok(response::result(result.to_string().as_bytes()))
 }
 
 /// A cursor over the config names of one namespace.
@@ -94,17 +93,17 @@ impl Comparison {
 
     fn run(&self, from: Option<(String, String)>) -> Value {
         let names = self.tables.names();
-        let [mut here, mut there] = [0, 1].map(|at| self.side(&names, at, from.as_ref()));
+        let [mut left, mut right] = [0, 1].map(|at| self.side(&names, at, from.as_ref()));
         let (mut rows, mut same, mut next) = (Vec::new(), 0, None);
         for compared in 0.. {
-            let (order, key) = match (&here.current, &there.current) {
+            let (order, key) = match (&left.current, &right.current) {
                 (None, None) => break,
-                (Some(here), Some(there)) => {
-                    let order = parts(here).cmp(&parts(there));
-                    (order, if order == Ordering::Greater { there } else { here })
+                (Some(left), Some(right)) => {
+                    let order = parts(left).cmp(&parts(right));
+                    (order, if order == Ordering::Greater { right } else { left })
                 }
-                (Some(here), None) => (Ordering::Less, here),
-                (None, Some(there)) => (Ordering::Greater, there),
+                (Some(left), None) => (Ordering::Less, left),
+                (None, Some(right)) => (Ordering::Greater, right),
             };
             // The cursor is a name, so it must be one that the user may read.
             let is_full = compared >= COMPARED_MAX || rows.len() == self.rows_max;
@@ -117,10 +116,10 @@ impl Comparison {
                 row => rows.extend(row),
             }
             if order != Ordering::Greater {
-                here.step();
+                left.step();
             }
             if order != Ordering::Less {
-                there.step();
+                right.step();
             }
         }
         json!({ "items": rows, "same": same, "next": next })
@@ -129,30 +128,30 @@ impl Comparison {
     /// Null if the config is equal in both; `None` if the user may not read it, or it is a
     /// projection.
     fn difference(&self, (group, data_id): (&str, &str)) -> Option<Value> {
-        let [here, there] = [0, 1].map(|at| {
+        let [left, right] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
         });
-        let (here, there) = (here.ok()?, there.ok()?);
+        let (left, right) = (left.ok()?, right.ok()?);
         let may_read = |key: &ConfigKey| {
             let name = key.name();
-            self.reader.may_read(Kind::Config, [name.namespace, group, data_id])
+            self.reader.may_read(ResourceKind::Config, [name.namespace, group, data_id])
         };
-        if !may_read(&here) || !may_read(&there) {
+        if !may_read(&left) || !may_read(&right) {
             return None;
         }
-        let [here, there] = [here, there].map(|key| self.tables.get(key.name()));
-        if [&here, &there].into_iter().flatten().any(|entry| !entry.class().is_user()) {
+        let [left, right] = [left, right].map(|key| self.tables.get(key.name()));
+        if [&left, &right].into_iter().flatten().any(|entry| !entry.class().is_user()) {
             return None;
         }
-        let [here, there] = [&here, &there].map(|entry| formal(entry.as_deref()));
-        if is_same(data_id, here, there) {
+        let [left, right] = [&left, &right].map(|entry| formal(entry.as_deref()));
+        if is_same(data_id, left, right) {
             return Some(Value::Null);
         }
         Some(json!({
             "groupName": group,
             "dataId": data_id,
-            "here": here.map(summary_json),
-            "there": there.map(summary_json),
+            "here": left.map(summary_json),
+            "there": right.map(summary_json),
         }))
     }
 }
@@ -168,13 +167,13 @@ fn formal(entry: Option<&Entry>) -> Option<&Variant> {
 }
 
 /// Encrypted contents are compared after decryption, because each has its own key.
-fn is_same(data_id: &str, here: Option<&Variant>, there: Option<&Variant>) -> bool {
-    let (Some(here), Some(there)) = (here, there) else { return here.is_none() == there.is_none() };
+fn is_same(data_id: &str, left: Option<&Variant>, right: Option<&Variant>) -> bool {
+    let (Some(left), Some(right)) = (left, right) else { return left.is_none() == right.is_none() };
     let is_encrypted = |variant: &Variant| !variant.details().encrypted_data_key.is_empty();
-    here.details().config_type == there.details().config_type
-        && (here.md5 == there.md5
-            || is_encrypted(here)
-                && encryption::plaintext(data_id, here) == encryption::plaintext(data_id, there))
+    left.details().config_type == right.details().config_type
+        && (left.md5 == right.md5
+            || is_encrypted(left)
+                && encryption::plaintext(data_id, left) == encryption::plaintext(data_id, right))
 }
 
 fn summary_json(formal: &Variant) -> Value {

@@ -13,14 +13,14 @@ use crate::http_api::operation::IntoOutcome;
 use crate::http_api::{Api, CallError, unexpected};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
-use nacre_shards::auth::Kind;
+use nacre_shards::auth::ResourceKind;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::{Call, Case, Name};
 use nacre_shards::message::result::CallResult;
-use nacre_shards::validate::read::serving;
+use nacre_shards::validate::read::check_ready;
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::sync::Arc;
@@ -38,7 +38,6 @@ const SERVICES_PER_QUERY: i64 = 2_000;
 const SNIPPET_CHARS: usize = 160;
 const BEFORE_CHARS: usize = 40;
 
-/// The parameters of a search.
 struct Search {
     tables: Arc<Tables>,
     reader: ReadAccess,
@@ -56,7 +55,7 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
     let in_contents = input.flag("contents")?.unwrap_or(false);
     let (_, rows_max) = paging(input)?;
     let from = input.get("from").map(position).transpose()?;
-    serving(&api.tables)?;
+    check_ready(&api.tables)?;
     let reader = ReadAccess::new(api, input);
     let namespace = input.get("namespaceId").map(|id| id.trim().to_owned());
     let services =
@@ -67,8 +66,8 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
     let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
     let search = Search { tables, reader, namespace, text, in_contents, rows_max };
-    let mut found = jobs::run("search", move || search.run(from)).await?;
-    found["servicesTruncated"] = (services.len() > rows_max).into();
+    let mut result = jobs::run("search", move || search.run(from)).await?;
+    result["servicesTruncated"] = (services.len() > rows_max).into();
     let row = |service: &ServiceKey| {
         json!({
             "namespaceId": service.namespace(),
@@ -76,8 +75,8 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
             "serviceName": service.service(),
         })
     };
-    found["services"] = services.iter().take(rows_max).map(row).collect();
-    Ok(found.into_outcome(input)?)
+    result["services"] = services.iter().take(rows_max).map(row).collect();
+    Ok(result.into_outcome(input)?)
 }
 
 /// The cursor of a search: namespace, group and dataId. None of them contains a slash.
@@ -105,8 +104,8 @@ async fn services(
     };
     let ids = all.into_iter().map(|(id, ..)| id);
     let ids = ids.filter(|id| only_namespace.is_none_or(|only_namespace| *only_namespace == **id));
-    let mut found = Vec::new();
-    for namespace in ids.filter(|id| reader.reads_in(id)) {
+    let mut results = Vec::new();
+    for namespace in ids.filter(|id| reader.may_read_in(id)) {
         let name =
             Name { namespace: namespace.into(), group: String::new(), service: text.to_owned() };
         for page_no in 1.. {
@@ -116,19 +115,19 @@ async fn services(
                 CallResult::Services { count, services } => (count, services),
                 other => return Err(unexpected(&other).into()),
             };
-            found.extend(services.into_iter().filter(|service| {
+            results.extend(services.into_iter().filter(|service| {
                 let name = [service.namespace(), service.group(), service.service()];
-                reader.may_read(Kind::Naming, name)
+                reader.may_read(ResourceKind::Naming, name)
             }));
-            if found.len() > rows_max {
-                return Ok(found);
+            if results.len() > rows_max {
+                return Ok(results);
             }
             if page_no * SERVICES_PER_QUERY >= count as i64 {
                 break;
             }
         }
     }
-    Ok(found)
+    Ok(results)
 }
 
 impl Search {
@@ -178,7 +177,8 @@ impl Search {
 
     /// Whether the user may read every config that is searched.
     fn reads_all(&self) -> bool {
-        self.reader.may_read(Kind::Config, [self.namespace.as_deref().unwrap_or("*"), "", ""])
+        self.reader
+            .may_read(ResourceKind::Config, [self.namespace.as_deref().unwrap_or("*"), "", ""])
     }
 
     fn may_read(&self, key: &ConfigKey) -> bool {
@@ -223,19 +223,23 @@ mod tests {
 
     #[test]
     fn name_search_ignores_case() {
-        for (name, text, is) in [
+        for (name, text, expected) in [
             ("Pay.yaml", "pay", true),
             ("old-PAY", "pay", true),
             ("pay", "pays", false),
             ("a", "b", false),
             ("", "b", false),
         ] {
-            assert_eq!(contains_ignore_case(name.as_bytes(), text.as_bytes()), is, "{name} {text}");
+            assert_eq!(
+                contains_ignore_case(name.as_bytes(), text.as_bytes()),
+                expected,
+                "{name} {text}"
+            );
         }
     }
 
     #[test]
-    fn a_position_has_three_parts() {
+    fn cursor_requires_three_parts() {
         assert_eq!(position("public/g/a.b").unwrap(), ["public", "g", "a.b"]);
         assert!(position("public").is_err());
     }

@@ -53,17 +53,20 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
         }
         _ => {
             let tenant = render::tenant(input, name.namespace);
-            render::merge_fields(render::info(name, tenant, formal, true), render::advance(formal))
+            render::merge_fields(
+                render::info(name, tenant, formal, true),
+                render::advanced_info(formal),
+            )
         }
     };
-    Ok(response::json_of(input.version, json.to_string().into()))
+    Ok(response::versioned_json(input.version, json.to_string().into()))
 }
 
 /// v1: the details of a config without its content.
 pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
-    let json = formal.map_or(Value::Null, render::advance);
+    let json = formal.map_or(Value::Null, render::advanced_info);
     Ok(response::rest_result(json.to_string().as_bytes()))
 }
 
@@ -103,8 +106,8 @@ pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let name = gray_name(input)?;
-    let found = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
-    let (config, gray) = found.ok_or_else(|| {
+    let release = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
+    let (config, gray) = release.ok_or_else(|| {
         CallError::new(
             ErrorKind::NotFound,
             Code::ResourceNotFound,
@@ -136,9 +139,9 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
         priority,
     });
     api.info.plugins.prepare(&api.tables, &mut request).await?;
-    let call = ConfigCall::PublishGray { request: Box::new(request), gray, by: author(input) };
+    let call = ConfigCall::PublishGray { request: Box::new(request), gray, source: author(input) };
     let outcome = commit_result(api.call_shard(Call::Config(call)).await?);
-    outcome.map_err(|refused| explain_comment(input, refused))?;
+    outcome.map_err(|error| explain_comment(input, error))?;
     Ok(done(input.version))
 }
 
@@ -154,7 +157,7 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
         let mut request = Box::new(NameParams::from_input(input)?.remove());
         request.tag = Some(name.to_owned().into());
         commit_result(
-            api.call_shard(Call::Config(ConfigCall::RemoveGray { request, by: author(input) }))
+            api.call_shard(Call::Config(ConfigCall::RemoveGray { request, source: author(input) }))
                 .await?,
         )?;
     }
@@ -176,7 +179,6 @@ fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
     validate::gray::name(input.required("grayName")?.trim())
 }
 
-/// A `RestResult` with a message.
 fn result_with_message(message: &str, data: &Value) -> Reply {
     let json = json!({ "code": 200, "message": message, "data": data });
     reply::json(StatusCode::OK, json.to_string())

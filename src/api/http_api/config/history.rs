@@ -46,7 +46,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
         StateReply::Page { total, rows } => {
             let items = rows.iter().map(|row| render::history_row(input, row)).collect();
             let page = paged(total, number, size, items);
-            Ok(response::json_of(input.version, page.to_string().into()))
+            Ok(response::versioned_json(input.version, page.to_string().into()))
         }
         other => Err(unexpected_state_reply(&other)),
     }
@@ -89,9 +89,9 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
         }
     }
     let is_truncated = items.len() < size && rest != OlderRows::None;
-    let mut shown = Vec::new();
-    for_each(items.iter().take(size), |row| shown.push(render::history_row(input, row))).await;
-    let reply = Value::Array(shown).into_outcome(input)?;
+    let mut rendered = Vec::new();
+    for_each(items.iter().take(size), |row| rendered.push(render::history_row(input, row))).await;
+    let reply = Value::Array(rendered).into_outcome(input)?;
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED, "true") } else { reply })
 }
 
@@ -120,7 +120,7 @@ pub async fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
         Operation::Update => state_after(api, &key, &row).await?,
     };
     let json = render::change(input, &row, before.as_ref(), after.as_ref());
-    Ok(response::json_of(input.version, json.to_string().into()))
+    Ok(response::versioned_json(input.version, json.to_string().into()))
 }
 
 /// The state after an update. Each row stores the state before its change, so this is in the next
@@ -150,14 +150,13 @@ async fn state_after(
         };
     }
     let Some(entry) = api.tables.get(key.name()) else { return Ok(None) };
-    let now = match &variant {
+    let current = match &variant {
         None => entry.formal.as_ref(),
         Some(name) => entry.grays.iter().find(|gray| gray.name == *name).map(|gray| &gray.variant),
     };
-    Ok(now.map(|now| render::current_state(key.name().data_id, now)))
+    Ok(current.map(|current| render::current_state(key.name().data_id, current)))
 }
 
-/// The previous row.
 pub async fn previous(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let id = id(input, "id")?;
@@ -168,7 +167,7 @@ fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult 
     match state {
         StateReply::Row(Some(row)) => {
             let json: Value = render::history_row(input, &row);
-            Ok(response::json_of(input.version, json.to_string().into()))
+            Ok(response::versioned_json(input.version, json.to_string().into()))
         }
         // A row of another config gives the same response as a missing one.
         StateReply::Row(None) if input.version == Version::V1 => {
@@ -195,8 +194,9 @@ fn id(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
     Ok(number.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?)
 }
 
-/// Queries the history of a config on behalf of the caller. Only administrators get that of a
-/// projection: a row outlives its AI resource, and does not record whether that was private.
+/// Queries the history of a config on behalf of the caller. Only administrators can read the
+/// history of an AI registry projection: a row outlives its resource and does not record whether it
+/// was private.
 pub async fn read(
     api: &Api,
     input: &Input<'_>,

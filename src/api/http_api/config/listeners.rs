@@ -1,5 +1,5 @@
 //! Lists the listeners of configs (`config.md` 15): gRPC connections and long polls. Each node
-//! knows its own.
+//! tracks only its own.
 
 use super::search::namespace;
 use super::{HandlerError, HandlerResult, NameParams, required};
@@ -10,7 +10,7 @@ use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, memory, unexpected};
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, ListenerFilter};
@@ -24,8 +24,8 @@ pub async fn config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
-    let found = gather(api, input, ListenerQuery::To(name.into())).await?;
-    status(input, "config", found)
+    let listeners = gather(api, input, ListenerQuery::To(name.into())).await?;
+    status(input, "config", listeners)
 }
 
 /// The connections that listen to a config, and which of them have its newest content.
@@ -41,7 +41,7 @@ pub async fn delivery(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let ip = required(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
-    let (requested, mut found) = (namespace(input), Map::new());
+    let (requested, mut listeners) = (namespace(input), Map::new());
     // Up to v2, the default namespace is blank in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
     for_each(gather(api, input, ListenerQuery::Client(ip.to_owned())).await?, |(key, md5)| {
@@ -49,11 +49,11 @@ pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
         let Some((name, namespace)) = key.rsplit_once('+') else { return };
         // The route's permission covers one namespace, but `all` returns others, too.
         if (all || namespace == requested) && may_read(api, input, &key) {
-            found.insert(if omits_public { name.to_owned() } else { key }, md5);
+            listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
         }
     })
     .await;
-    status(input, "ip", found)
+    status(input, "ip", listeners)
 }
 
 fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
@@ -62,11 +62,10 @@ fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
     else {
         return false;
     };
-    let resource = Resource::Item { namespace, group, kind: Kind::Config, name };
+    let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name };
     api.is_allowed(input, Action::Read, &resource)
 }
 
-/// Selects the listeners to list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ListenerQuery {
     /// The client addresses that listen to a config, with the MD5 of their copy.
@@ -86,7 +85,7 @@ async fn gather(
     }
     let replies = query_all(api, &NodeQuery::Listeners(query)).await?;
     let mut maps = replies.replies.into_iter().filter_map(|(_, reply)| match reply {
-        Value::Object(found) => Some(found),
+        Value::Object(listeners) => Some(listeners),
         _ => None,
     });
     let mut all = maps.next().unwrap_or_default();
@@ -123,13 +122,13 @@ pub async fn local_listeners(
     Ok(all)
 }
 
-fn status(input: &Input<'_>, kind: &str, found: Map<String, Value>) -> HandlerResult {
+fn status(input: &Input<'_>, kind: &str, listeners: Map<String, Value>) -> HandlerResult {
     let (head, is_v3) = match input.version {
         Version::V3 => (format!(r#"{{"queryType":"{kind}","listenersStatus":"#), true),
         // Nacos' spelling.
         _ => (r#"{"collectStatus":200,"lisentersGroupkeyStatus":"#.to_owned(), false),
     };
-    let document = Document::default().text(head).value(found.into()).text("}");
+    let document = Document::default().text(head).value(listeners.into()).text("}");
     let document = if is_v3 { document.in_envelope() } else { document };
     Ok(document.into_reply(input.deadline)?)
 }

@@ -25,7 +25,6 @@ const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
 /// Each import holds up to 64 MiB until its last config is written.
 const IMPORTS: Limit = Limit { per_tenant: 2, per_core: 4 };
 
-/// The messages of the 503 responses.
 const SEARCHES_FULL: &str = "Too many concurrent searches, please try again later.";
 const EXPORTS_FULL: &str = "Too many concurrent exports, please try again later.";
 const IMPORTS_FULL: &str = "Too many concurrent imports, please try again later.";
@@ -57,7 +56,6 @@ impl Permits {
         Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), metrics)
     }
 
-    /// For imports of archives.
     pub fn for_imports(metrics: metrics::Core) -> Self {
         Self::new(IMPORTS, (IMPORTS_FULL, Counter::LimitImports), metrics)
     }
@@ -66,7 +64,6 @@ impl Permits {
         Self { holders: Rc::default(), limit, full, metrics }
     }
 
-    /// Number of permits in use.
     pub fn in_use(&self) -> usize {
         self.holders.borrow().len()
     }
@@ -81,8 +78,8 @@ impl Permits {
 
     fn acquire_as(&self, tenant: Tenant) -> Result<Permit, CallError> {
         let mut holders = self.holders.borrow_mut();
-        let held = holders.iter().filter(|holder| **holder == tenant).count();
-        if held >= self.limit.per_tenant || holders.len() >= self.limit.per_core {
+        let in_use = holders.iter().filter(|holder| **holder == tenant).count();
+        if in_use >= self.limit.per_tenant || holders.len() >= self.limit.per_core {
             let (message, counter) = self.full;
             self.metrics.inc(counter);
             return Err(CallError::busy(message));
@@ -120,16 +117,16 @@ mod tests {
         let metrics = Metrics::new(1, &[]);
         let (searches, exports) =
             (Permits::for_searches(metrics.core(0)), Permits::for_exports(metrics.core(0)));
-        let mut held: Vec<Permit> =
+        let mut permits: Vec<Permit> =
             (0..EXPORTS.per_tenant).map(|_| exports.acquire().unwrap()).collect();
-        let refused = exports.clone().acquire().unwrap_err();
-        assert_eq!((refused.reason, &*refused.text), (ErrorKind::Busy, EXPORTS_FULL));
+        let error = exports.clone().acquire().unwrap_err();
+        assert_eq!((error.reason, &*error.text), (ErrorKind::Busy, EXPORTS_FULL));
         let counted = |counter| metrics.counter(counter);
         assert_eq!((counted(Counter::LimitExports), counted(Counter::LimitSearches)), (1, 0));
-        held.extend((0..SEARCHES.per_tenant).map(|_| searches.acquire().unwrap()));
+        permits.extend((0..SEARCHES.per_tenant).map(|_| searches.acquire().unwrap()));
         assert_eq!(searches.acquire().unwrap_err().text, SEARCHES_FULL);
         assert_eq!((counted(Counter::LimitExports), counted(Counter::LimitSearches)), (1, 1));
-        held.clear();
+        permits.clear();
         assert_eq!((exports.in_use(), searches.in_use()), (0, 0));
         assert!(exports.acquire().is_ok() && searches.acquire().is_ok());
     }

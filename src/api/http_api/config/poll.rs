@@ -16,7 +16,7 @@ use nacre_node::telemetry::health::State;
 use nacre_proto::long_poll;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::auth::{Action, Denial, Subject};
-use nacre_shards::config::switches::Switches;
+use nacre_shards::config::switches::PollSwitches;
 use nacre_shards::key::ConfigKey;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, ChangedConfig, Poll, PollItem};
@@ -36,20 +36,20 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     // Some clients encode it twice. Decoding twice is safe: names contain no character that would
     // change.
     let text = form::decode(text.as_bytes()).map_err(|_| malformed())?;
-    let mut wants = parse_items(&text, &api.info.config)?;
+    let mut watched = parse_items(&text, &api.info.config)?;
     drop(text);
     if let Some(claims) = &input.claims {
-        wants.retain(|item| may_read(api, &claims.user, &item.key));
+        watched.retain(|item| may_read(api, &claims.user, &item.key));
     }
     let denial = match api.authenticator.ext_authz() {
-        Some(_) => Box::pin(consult(api, input, &mut wants)).await.err(),
+        Some(_) => Box::pin(filter_by_policy(api, input, &mut watched)).await.err(),
         None => None,
     };
-    if let Some(denial) = denial.or(wants.is_empty().then_some(Denial::Forbidden)) {
+    if let Some(denial) = denial.or(watched.is_empty().then_some(Denial::Forbidden)) {
         pause(REJECT_DELAY).await;
         return Err(HandlerError::Response(Box::new(identity::denied(denial, input.path))));
     }
-    for item in &mut wants {
+    for item in &mut watched {
         let entry = encryption::uses_encryption(item.key.name().data_id)
             .then(|| api.tables.get(item.key.name()));
         if let Some(md5) =
@@ -61,8 +61,9 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let timeout = requested_timeout(input)?;
     let no_hangup = input.header("long-pulling-timeout-no-hangup")?;
     let no_hangup = no_hangup.is_some_and(|flag| flag.trim().eq_ignore_ascii_case("true"));
-    let hold_ms =
-        timeout.map(|timeout| hold_ms(timeout, Switches::load(&api.tables))).filter(|_| !no_hangup);
+    let hold_ms = timeout
+        .map(|timeout| hold_ms(timeout, PollSwitches::load(&api.tables)))
+        .filter(|_| !no_hangup);
     if let (Some(hold_ms), Some(deadline)) = (hold_ms, input.deadline) {
         let seconds = u16::try_from(hold_ms.div_ceil(1_000)).unwrap_or(u16::MAX);
         deadline.extend_to(seconds.saturating_add(POLL_GRACE_SECONDS));
@@ -72,7 +73,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(CallError::busy("too many connections and long polls").into());
     }
     let poll = Poll {
-        items: wants,
+        items: watched,
         client_ip: input.source.to_string().into(),
         tag: input.header("vipserver-tag")?.map(Into::into),
         hold_ms,
@@ -80,10 +81,10 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let call = Call::Config(ConfigCall::Poll(Box::new(poll)));
     let revoked = api.authenticator.revoked(input.claims.as_ref().map(|claims| &claims.user));
     let revoked = revoked.map(|denial| CallResult::Rejected(identity::denial_rejection(denial)));
-    let held = api.shard_client.call_cancellable(call, Call::Config(ConfigCall::CancelPoll));
-    let mut changed = match future::or(held, revoked).await {
+    let pending = api.shard_client.call_cancellable(call, Call::Config(ConfigCall::CancelPoll));
+    let mut changed = match future::or(pending, revoked).await {
         CallResult::Changed(changed) => changed,
-        CallResult::Rejected(refused) => return Err(refused.into()),
+        CallResult::Rejected(error) => return Err(error.into()),
         other => return Err(super::super::unexpected(&other).into()),
     };
     if let Some(claims) = &input.claims {
@@ -104,13 +105,18 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// The timeout that the client of a long poll sends, milliseconds; `None` for a short poll.
 fn requested_timeout(input: &Input<'_>) -> Result<Option<i64>, CallError> {
     let Some(text) = input.header("long-pulling-timeout")? else { return Ok(None) };
-    let said = text.trim().parse::<i64>();
-    let said = said.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?;
-    Ok(Some(said))
+    let timeout = text.trim().parse::<i64>();
+    let timeout =
+        timeout.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?;
+    Ok(Some(timeout))
 }
 
 /// Keeps the items that the policy service allows.
-async fn consult(api: &Api, input: &Input<'_>, items: &mut Vec<PollItem>) -> Result<(), Denial> {
+async fn filter_by_policy(
+    api: &Api,
+    input: &Input<'_>,
+    items: &mut Vec<PollItem>,
+) -> Result<(), Denial> {
     let resources: Vec<_> = items.iter().map(|item| for_config(&item.key)).collect();
     let (authenticator, claims) = (&api.authenticator, input.claims.as_deref());
     let decisions =

@@ -20,14 +20,14 @@ pub const NOT_FOUND_MESSAGE: &str = "config data not exist";
 
 /// The content: plain in v1, in an envelope in v2. Details are in headers.
 pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let found = find(api, input)?;
-    let Some(variant) = found.variant() else {
-        return Ok(not_found(&found, input));
+    let lookup = find(api, input)?;
+    let Some(variant) = lookup.variant() else {
+        return Ok(not_found(&lookup, input));
     };
     let reply = match input.version {
         Version::V1 => {
             let kind = content_type(variant.details().config_type);
-            reply::with_type(StatusCode::OK, kind, plain_content(&found)?)
+            reply::with_type(StatusCode::OK, kind, plain_content(&lookup)?)
         }
         Version::V2 | Version::V3 => {
             let _reservation = render::reserve(variant)?;
@@ -37,19 +37,19 @@ pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
             response::result(&data)
         }
     };
-    Ok(with_content_headers(reply, &found, variant))
+    Ok(with_content_headers(reply, &lookup, variant))
 }
 
 /// The data of the gRPC response, in an envelope. A missing config has HTTP status 200 and an error
 /// code.
 pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let found = find(api, input)?;
-    let Some(variant) = found.variant() else {
-        let refused = config_not_found();
-        return Ok(response::failure(StatusCode::OK, refused.code, None));
+    let lookup = find(api, input)?;
+    let Some(variant) = lookup.variant() else {
+        let error = config_not_found();
+        return Ok(response::failure(StatusCode::OK, error.code, None));
     };
     let details = variant.details();
-    let gray = found.gray().map(|gray| gray.rule());
+    let gray = lookup.gray().map(|gray| gray.rule());
     let _reservation = render::reserve(variant)?;
     let tag = gray.filter(|rule| rule.kind == RuleKind::Tag);
     let mut out =
@@ -91,7 +91,7 @@ fn find(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError>
     Ok(validate::read::find(&api.tables, &api.info.config, &params)?)
 }
 
-fn not_found(found: &ReadResult, input: &Input<'_>) -> Reply {
+fn not_found(lookup: &ReadResult, input: &Input<'_>) -> Reply {
     let mut reply = match input.version {
         // With a line break, as sent by Nacos.
         Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{NOT_FOUND_MESSAGE}\n")),
@@ -101,20 +101,19 @@ fn not_found(found: &ReadResult, input: &Input<'_>) -> Reply {
             Some(NOT_FOUND_MESSAGE),
         ),
     };
-    if *found == ReadResult::NoSuchTag {
+    if *lookup == ReadResult::NoSuchTag {
         let tag = entry::url_encode(input.get("tag").unwrap_or_default());
         set_header(&mut reply, "vipserver-tag", tag.as_bytes());
     }
     reply
 }
 
-/// Adds the headers that describe the content.
-fn with_content_headers(reply: Reply, found: &ReadResult, variant: &Variant) -> Reply {
+fn with_content_headers(reply: Reply, lookup: &ReadResult, variant: &Variant) -> Reply {
     let mut reply = uncached(reply);
     let details = variant.details();
     set_header(&mut reply, "config-type", details.config_type.as_bytes());
     set_header(&mut reply, "content-md5", &variant.md5.hex());
-    let gray = found.gray().map(|gray| gray.rule());
+    let gray = lookup.gray().map(|gray| gray.rule());
     // Like Nacos, sends an empty key for formal configs, but not for gray variants. A key that is
     // not a valid header value is left out; the other APIs return it.
     if gray.is_none() || !details.encrypted_data_key.is_empty() {

@@ -48,7 +48,7 @@ pub fn info(name: ConfigName<'_>, tenant: &str, variant: &Variant, with_content:
 }
 
 /// The fields that v1's `ConfigAllInfo` has in addition to [`info`].
-pub fn advance(variant: &Variant) -> Value {
+pub fn advanced_info(variant: &Variant) -> Value {
     let details = variant.details();
     json!({
         "createTime": variant.created_ms,
@@ -106,7 +106,6 @@ pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
     detail
 }
 
-/// The names of a config's gray releases.
 pub fn gray_names(entry: &Entry) -> Vec<&str> {
     entry.grays.iter().map(|gray| &*gray.name).collect()
 }
@@ -124,12 +123,12 @@ pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Value {
     merge_fields(detail(name, &gray.variant), more)
 }
 
-/// Adds the fields of `more` to `into`.
-pub fn merge_fields(mut into: Value, more: Value) -> Value {
-    if let (Some(into), Value::Object(more)) = (into.as_object_mut(), more) {
-        into.extend(more);
+/// Adds the fields of `extra` to `target`.
+pub fn merge_fields(mut target: Value, extra: Value) -> Value {
+    if let (Some(target), Value::Object(extra)) = (target.as_object_mut(), extra) {
+        target.extend(extra);
     }
-    into
+    target
 }
 
 /// The name and formal variant of a config, if it has one.
@@ -138,12 +137,12 @@ pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
 }
 
 /// A history row, with its content if that was read.
-pub fn history_row(input: &Input<'_>, past: &HistoryRow) -> Value {
-    let mut row = nacos_history_row(input, past);
-    if is_ciphertext(past) {
+pub fn history_row(input: &Input<'_>, history: &HistoryRow) -> Value {
+    let mut row = nacos_history_row(input, history);
+    if is_ciphertext(history) {
         row["isCiphertext"] = true.into();
     }
-    with_comment(row, past)
+    with_comment(row, history)
 }
 
 /// Nacos has no comments, so the field is absent unless there is one.
@@ -212,7 +211,6 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     })
 }
 
-/// The state of a config before or after a change.
 pub struct ConfigState {
     app: String,
     md5: String,
@@ -222,7 +220,6 @@ pub struct ConfigState {
     extra: String,
 }
 
-/// The state that a history row contains.
 pub fn row_state(row: &HistoryRow) -> ConfigState {
     ConfigState {
         app: row.details.get().app_name.to_owned(),
@@ -241,7 +238,6 @@ fn content(row: &HistoryRow) -> Option<Cow<'_, str>> {
     Some(encryption::decrypted(row.key.name().data_id, key, content))
 }
 
-/// The current state of a variant.
 pub fn current_state(data_id: &str, variant: &Variant) -> ConfigState {
     let details = variant.details();
     ConfigState {
@@ -254,7 +250,6 @@ pub fn current_state(data_id: &str, variant: &Variant) -> ConfigState {
     }
 }
 
-/// One change with the states before and after it.
 pub fn change(
     input: &Input<'_>,
     row: &HistoryRow,

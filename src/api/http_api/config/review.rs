@@ -33,18 +33,17 @@ const REPLACED_MAX: usize = 32;
 const REPLACED_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
 /// The merge base, and the versions between it and the published one.
-struct Base {
+struct MergeBase {
     text: String,
     replaced: Vec<String>,
 }
 
-impl Base {
+impl MergeBase {
     fn new(text: String) -> Self {
         Self { text, replaced: Vec::new() }
     }
 }
 
-/// The inputs of a review.
 struct ReviewInput {
     config_type: String,
     /// The content to be published.
@@ -52,7 +51,7 @@ struct ReviewInput {
     /// The other side of the diff: the published content, unless the request supplies one.
     before: String,
     /// Set only if another version has been published since the draft was started.
-    base: Option<Base>,
+    base: Option<MergeBase>,
 }
 
 /// Handles a review. `before` is compared with `content` in place of the published text. The base
@@ -63,7 +62,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     let content = input.form.get("content");
     let draft =
         check_size(content.map_or_else(|| required(input, "content", None), Ok)?, "content")?;
-    validate::read::serving(&api.tables)?;
+    validate::read::check_ready(&api.tables)?;
     let key = ConfigKey::new(name).map_err(CallError::from)?;
     let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
     let published = entry.as_deref().map(plaintext).unwrap_or_default();
@@ -75,7 +74,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
         let base_row = base_md5.and_then(|md5| versions.iter().find(|row| row.md5.eq_hex(md5)));
         if let (Some(base_row), true) = (base_row, entry.is_some()) {
-            base = content_of(api, &key, base_row.number).await?.map(Base::new);
+            base = content_of(api, &key, base_row.number).await?.map(MergeBase::new);
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
@@ -91,11 +90,11 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
         base,
     };
     let _searching = api.searches.acquire()?;
-    let mut found =
+    let mut result =
         jobs::run_until("review", move |deadline| run_review(&sources, deadline)).await?;
-    found["now"] = entry.as_deref().map_or(Value::Null, current_json);
-    found["deleted"] = deleted;
-    Ok(response::result(found.to_string().as_bytes()))
+    result["now"] = entry.as_deref().map_or(Value::Null, current_json);
+    result["deleted"] = deleted;
+    Ok(response::result(result.to_string().as_bytes()))
 }
 
 fn check_size<'a>(text: &'a str, name: &str) -> Result<&'a str, CallError> {
@@ -159,7 +158,7 @@ async fn base_of_release(
     entry: &Entry,
     name: &str,
     content: &str,
-) -> Result<Option<Base>, CallError> {
+) -> Result<Option<MergeBase>, CallError> {
     let data_id = entry.key.name().data_id;
     if entry.gray(name).is_none_or(|gray| encryption::plaintext(data_id, &gray.variant) != content)
     {
@@ -184,7 +183,7 @@ async fn base_of_release(
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
     // An empty version makes every line count as changed.
     let replaced = contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
-    Ok(Some(Base { text, replaced }))
+    Ok(Some(MergeBase { text, replaced }))
 }
 
 /// The contents of history rows; `None` if one is gone, or if they exceed the limits.

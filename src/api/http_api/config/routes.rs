@@ -259,11 +259,11 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/nacre/compare",
         READ_CONSOLE,
     ),
-    reader!(capacity::show)
+    reader!(capacity::get_quota)
         .on("/v1/cs/capacity")
         .v1_format(Format::RestResult)
         .takes(&[OWNER])
-        .legacy(Get, "/v1/cs/capacity", Admin, FREE)
+        .legacy(Get, "/v1/cs/capacity", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/cs/capacity", READ_ADMIN)
         .with_resource("/v3/admin/cs/capacity"),
     config!(capacity::set)
@@ -271,14 +271,14 @@ pub static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .v1_format(Format::RestResult)
         .takes(&[OWNER, "quota:i maxSize:i maxAggrCount:i maxAggrSize:i"])
-        .legacy(Post, "/v1/cs/capacity", Admin, FREE)
+        .legacy(Post, "/v1/cs/capacity", Admin, NO_PERMISSION)
         .route(Post, "/v3/admin/cs/capacity", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/capacity"),
     config!(|_, _| reply::text(StatusCode::OK, "UP")).v1_format(Format::Text).legacy(
         Get,
         "/v1/cs/health",
         Admin,
-        FREE,
+        NO_PERMISSION,
     ),
     config!(|_, input| reload_cache(input))
         .on("/v1/cs/ops")

@@ -22,12 +22,12 @@ use nacre_node::jobs::{self, Deadline};
 use nacre_proto::list;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_config;
-use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
 use nacre_shards::key::{ConfigKey, PUBLIC};
 use nacre_shards::validate;
-use nacre_shards::validate::read::{self, serving};
+use nacre_shards::validate::read::{self, check_ready};
 use nacre_transport::http1::pause;
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -37,7 +37,7 @@ use std::time::Duration;
 /// Names checked in one step if every name has to be checked: some tenths of a millisecond.
 const STEP_NAMES: usize = 8_192;
 
-/// Groups searched in one step with the sorted index: about as long.
+/// Groups searched in one step with the sorted index: also some tenths of a millisecond.
 const STEP_GROUPS: usize = 64;
 
 /// Up to this many results of a search by name are sorted by row id, as in Nacos. More are sorted
@@ -53,24 +53,23 @@ const PAGE_SIZE_MAX: i64 = 500;
 /// Content bytes on one page; a larger page is rejected with the advice to request a smaller one.
 const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Maximum ids in one request.
 const IDS_MAX: usize = 1_000;
 
 /// All configs that match, searched on the core's helper thread.
-pub async fn walk(
+pub async fn scan_all(
     api: &Api,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
 ) -> Result<Vec<Arc<Entry>>, CallError> {
-    Ok(walk_top(api, usize::MAX, matches).await?.1)
+    Ok(scan_top(api, usize::MAX, matches).await?.1)
 }
 
 /// The number of matches, and the `keep` ones with the lowest row ids.
-async fn walk_top(
+async fn scan_top(
     api: &Api,
     keep: usize,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
 ) -> Result<(usize, Vec<Arc<Entry>>), CallError> {
-    serving(&api.tables)?;
+    check_ready(&api.tables)?;
     let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
     let scan = move |deadline: Deadline| {
@@ -91,20 +90,20 @@ async fn page(
     from: usize,
     size: usize,
 ) -> Result<(usize, Vec<Arc<Entry>>), CallError> {
-    serving(&api.tables)?;
-    let Some((total, found)) = by_names(api, &filter, from, size).await? else {
+    check_ready(&api.tables)?;
+    let Some((total, results)) = by_names(api, &filter, from, size).await? else {
         let keep = from.saturating_add(size);
-        let (total, mut found) = walk_top(api, keep, move |entry| filter.matches(entry)).await?;
-        let page = found.split_off(from.min(found.len()));
-        for_each(found, drop).await;
+        let (total, mut results) = scan_top(api, keep, move |entry| filter.matches(entry)).await?;
+        let page = results.split_off(from.min(results.len()));
+        for_each(results, drop).await;
         return Ok((total, page));
     };
     // Configs may have been removed since the search.
     let entries = |keys: Vec<ConfigKey>| {
-        let found = keys.iter().filter_map(|key| api.tables.get(key.name()));
-        found.filter(|entry| entry.formal.is_some()).collect::<Vec<_>>()
+        let results = keys.iter().filter_map(|key| api.tables.get(key.name()));
+        results.filter(|entry| entry.formal.is_some()).collect::<Vec<_>>()
     };
-    Ok(match found {
+    Ok(match results {
         ScanResult::Page(keys) => (total, entries(keys)),
         ScanResult::All(keys) => {
             let mut all = entries(keys);
@@ -127,11 +126,11 @@ async fn by_names(
             pause(STEP_PAUSE).await;
         }
         let total = ranges.total();
-        let found = match total > ROWS_ORDERED_MAX {
+        let results = match total > ROWS_ORDERED_MAX {
             true => ScanResult::Page(ranges.page(from, size)),
             false => ScanResult::All(ranges.page(0, total)),
         };
-        return Ok(Some((total, found)));
+        return Ok(Some((total, results)));
     }
     let page = from..from.saturating_add(size);
     let Some(mut scan) = NameScan::new(filter, &api.tables, ROWS_ORDERED_MAX, page) else {
@@ -190,7 +189,7 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
         r#"{{"totalCount":{total},"pageNumber":{number},"pagesAvailable":{pages},"pageItems":"#
     );
     let document = Document::default().text(head).array(page, item).text("}");
-    // v2's searches have no envelope, either.
+    // v2 search responses have no envelope.
     let document = if with_content { document } else { document.in_envelope() };
     Ok(document.with_largest_item(largest).into_reply(input.deadline)?)
 }
@@ -212,7 +211,7 @@ async fn with_orphaned_grays(
             read::entry(&api.tables, &api.info.config, NameParams::from_input(input)?.to_array())?;
         return Ok(entry.into_iter().filter(|entry| is_listed(entry)).collect());
     }
-    let mut all = walk(api, is_listed).await?;
+    let mut all = scan_all(api, is_listed).await?;
     all.sort_by(|one, other| one.key.cmp(&other.key));
     Ok(all)
 }
@@ -272,8 +271,12 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError
     if input.flag("ignoreCase")? != Some(true) {
         return Ok(filter);
     }
-    let all =
-        Resource::Item { namespace: namespace(input), group: "", kind: Kind::Config, name: "" };
+    let all = Resource::Item {
+        namespace: namespace(input),
+        group: "",
+        kind: ResourceKind::Config,
+        name: "",
+    };
     if api.is_allowed(input, Action::Read, &all) {
         return Ok(filter.ignoring_case());
     }
@@ -291,7 +294,8 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
         return Ok(filter);
     }
     let Filter { namespace, data_id, group, hidden, .. } = filter;
-    let all = Resource::Item { namespace: &namespace, group: "", kind: Kind::Config, name: "" };
+    let all =
+        Resource::Item { namespace: &namespace, group: "", kind: ResourceKind::Config, name: "" };
     // The request was authorized by these names.
     let (data_id, group) = match api.is_allowed(input, Action::Read, &all) {
         true => Default::default(),
@@ -300,7 +304,6 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
     Ok(Filter { namespace, data_id, group, hidden, ids, ..Filter::default() })
 }
 
-/// The namespace of a request.
 pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
@@ -314,7 +317,7 @@ pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let reader = ReadAccess::new(api, input);
     let is_listed =
         move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
-    let all = walk(api, is_listed).await?;
+    let all = scan_all(api, is_listed).await?;
     let (version, tenant) = (input.version, render::tenant(input, requested).to_owned());
     let item = move |entry: Arc<Entry>| {
         let (name, formal) = render::formal(&entry)?;
@@ -335,7 +338,7 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
     };
-    let all = walk(api, is_selected).await?;
+    let all = scan_all(api, is_selected).await?;
     if !all.iter().all(|entry| api.is_allowed(input, Action::Write, &for_config(&entry.key))) {
         let denied = identity::denied(Denial::Forbidden, input.path);
         return Err(HandlerError::Response(Box::new(denied)));

@@ -6,7 +6,7 @@ use super::archive::{
 };
 use super::history::query_state;
 use super::permits::Permit;
-use super::search::{export_filter, namespace, walk};
+use super::search::{export_filter, namespace, scan_all};
 use super::{
     HandlerError, HandlerResult, NameParams, bulk_author, commit_result, render, required,
 };
@@ -20,7 +20,7 @@ use nacre_node::hooks::encryption;
 use nacre_node::jobs::{self, Tenant};
 use nacre_proto::code::Code;
 use nacre_proto::text::{Pairs, Text};
-use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::query::{StateQuery, StateReply};
@@ -73,8 +73,9 @@ impl Policy {
 pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
     let filter = export_filter(api, input)?;
     let permit = api.exports.acquire()?;
-    let found = walk(api, move |entry| filter.matches(entry) && entry.class().is_user()).await?;
-    let items = Items { found: found.into(), next: 0 };
+    let matched =
+        scan_all(api, move |entry| filter.matches(entry) && entry.class().is_user()).await?;
+    let items = Items { entries: matched.into(), next: 0 };
     let (first, rest) = write_chunk(ArchiveWriter::new(items, form)).await?;
     let (second, rest) = write_chunk(rest).await?;
     let stamp: String = nacre_transport::http1::date::iso_date(api.authenticator.now().unix_ms)
@@ -87,13 +88,13 @@ pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> Handl
     let mut reply = match second.is_empty() {
         true => reply::with_type(StatusCode::OK, TYPE, first),
         false => {
-            let sending = ExportStream {
+            let stream = ExportStream {
                 ready: [first, second].into(),
                 rest,
                 tenant: input.tenant(),
                 _permit: permit,
             };
-            reply::streamed(StatusCode::OK, TYPE, sending.into_chunks(input.deadline.cloned()))
+            reply::streamed(StatusCode::OK, TYPE, stream.into_chunks(input.deadline.cloned()))
         }
     };
     let name = HeaderValue::from_str(&name).expect("digits and letters");
@@ -105,7 +106,7 @@ pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> Handl
 async fn write_chunk(
     mut writer: ArchiveWriter<Items>,
 ) -> Result<(Vec<u8>, ArchiveWriter<Items>), CallError> {
-    let next = move || writer.next_chunk().map(|piece| (piece, writer));
+    let next = move || writer.next_chunk().map(|chunk| (chunk, writer));
     jobs::run("export", next).await?.map_err(|error| {
         let text = format!("failed to write the archive: {error}");
         CallError::new(ErrorKind::Failed, Code::ServerError, text)
@@ -133,28 +134,28 @@ impl ExportStream {
                 deadline.on_chunk_sent();
             }
             async move {
-                let piece = match export.ready.pop_front() {
-                    Some(piece) => piece,
+                let chunk = match export.ready.pop_front() {
+                    Some(chunk) => chunk,
                     None => {
-                        let (piece, rest) = export
+                        let (chunk, rest) = export
                             .tenant
                             .scope(pin!(write_chunk(export.rest)))
                             .await
                             .map_err(|rejection| io::Error::other(rejection.text))?;
                         export.rest = rest;
-                        piece
+                        chunk
                     }
                 };
-                Ok((!piece.is_empty()).then(|| (Bytes::from(piece), export)))
+                Ok((!chunk.is_empty()).then(|| (Bytes::from(chunk), export)))
             }
         })
     }
 }
 
-/// The configs that were found, converted for the archive.
+/// The matching configs, converted into archive items.
 #[derive(Clone)]
 struct Items {
-    found: Arc<[Arc<Entry>]>,
+    entries: Arc<[Arc<Entry>]>,
     next: usize,
 }
 
@@ -163,7 +164,7 @@ impl Iterator for Items {
 
     fn next(&mut self) -> Option<Item> {
         loop {
-            let entry = self.found.get(self.next)?;
+            let entry = self.entries.get(self.next)?;
             self.next += 1;
             // Gray variants are not exported.
             if let Some(formal) = render::formal(entry) {
@@ -186,19 +187,18 @@ fn item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
     }
 }
 
-/// Imports the configs of a zip file.
 pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     let policy = Policy::from_input(input)?;
     let target = target(input, "namespace").to_owned();
-    if !exists(api, &target).await? {
-        return Ok(failed(input, Failure::NoNamespace, &target));
+    if !namespace_exists(api, &target).await? {
+        return Ok(failure_reply(input, TransferError::NoNamespace, &target));
     }
     let Some(file) = input.file("file") else {
         let reason = "expected a multipart/form-data body with a part named 'file'";
-        return Ok(failed(input, Failure::Empty, reason));
+        return Ok(failure_reply(input, TransferError::Empty, reason));
     };
     if file.content.is_empty() {
-        return Ok(failed(input, Failure::Empty, "the part 'file' is empty"));
+        return Ok(failure_reply(input, TransferError::Empty, "the part 'file' is empty"));
     }
     let _unpacking = api.imports.acquire()?;
     let (bytes, allow_old) = (file.content.clone(), input.version == Version::V1);
@@ -209,10 +209,10 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
             return Err(CallError::busy("not enough memory to unpack the archive").into());
         }
         Err(ArchiveError::Metadata(reason)) => {
-            return Ok(failed(input, Failure::Metadata, &reason));
+            return Ok(failure_reply(input, TransferError::Metadata, &reason));
         }
         Err(ArchiveError::Zip(reason)) => {
-            return Ok(failed(input, Failure::InvalidArchive, &reason));
+            return Ok(failure_reply(input, TransferError::InvalidArchive, &reason));
         }
     };
     items.retain(|item| {
@@ -229,7 +229,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
         let reason = format!("the archive contains no config{}", first.unwrap_or_default());
         let mut report = json!({ "succCount": 0 });
         add_unrecognized(input, &mut report, unrecognized);
-        return Ok(failed_with(input, Failure::Empty, &reason, report));
+        return Ok(failure_reply_with(input, TransferError::Empty, &reason, report));
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
     let items = items.into_iter().map(|item| (item, PublishOptions::default()));
@@ -307,22 +307,22 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
     })?;
     if selected.is_empty() || selected.len() > CLONED_MAX {
         let reason = format!("the list has {} configs; expected 1 to {CLONED_MAX}", selected.len());
-        return Ok(failed(input, Failure::NothingSelected, &reason));
+        return Ok(failure_reply(input, TransferError::NothingSelected, &reason));
     }
-    if !exists(api, &target).await? {
-        return Ok(failed(input, Failure::NoNamespace, &target));
+    if !namespace_exists(api, &target).await? {
+        return Ok(failure_reply(input, TransferError::NoNamespace, &target));
     }
     let ids: Vec<u64> = selected.iter().filter_map(CloneItem::id).collect();
     let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id))
             && entry.class().is_user()
     };
-    let found = walk(api, is_selected).await?;
+    let sources = scan_all(api, is_selected).await?;
     let mut items = Vec::new();
     for selected in &selected {
         let has_id =
             |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == selected.id();
-        let Some(entry) = found.iter().find(has_id) else {
+        let Some(entry) = sources.iter().find(has_id) else {
             check_source(selected, None)?;
             continue;
         };
@@ -334,7 +334,7 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
         items.push((data_id, group, (name, formal), &selected.cas_md5));
     }
     if items.is_empty() {
-        return Ok(failed(input, Failure::Empty, "no config matches these ids"));
+        return Ok(failure_reply(input, TransferError::Empty, "no config matches these ids"));
     }
     let names = items.iter().map(|(data_id, group, ..)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
@@ -368,12 +368,11 @@ fn non_blank(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.trim().is_empty())
 }
 
-/// The target namespace.
 fn target<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
     input.get(name).map_or_else(|| namespace(input), str::trim)
 }
 
-async fn exists(api: &Api, namespace: &str) -> Result<bool, CallError> {
+async fn namespace_exists(api: &Api, namespace: &str) -> Result<bool, CallError> {
     match query_state(api, StateQuery::Namespaces).await? {
         StateReply::Namespaces(all) => Ok(all.iter().any(|(id, ..)| **id == *namespace)),
         _ => Err(CallError::new(
@@ -392,7 +391,7 @@ fn authorize(
     name: ConfigName<'_>,
 ) -> Result<(), HandlerError> {
     let ConfigName { data_id, group, namespace } = name;
-    let resource = Resource::Item { namespace, group, kind: Kind::Config, name: data_id };
+    let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id };
     match api.is_allowed(input, action, &resource) {
         true => Ok(()),
         false => {
@@ -423,7 +422,7 @@ async fn publish_all(
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
         let is_present =
-            name.fits() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
+            name.is_valid() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
         let mut named = json!({ "dataId": item.data_id, "group": item.group });
         if let Err(error) = validate::config::user_config(name, &item.tags, &api.tables) {
             named["reason"] = error.text.into();
@@ -475,7 +474,7 @@ fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
 /// The data key to keep when `content`, which has none, replaces a config. Archives have no keys,
 /// so other ciphertext would be unreadable.
 fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
-    let entry = name.fits().then(|| api.tables.get(name)).flatten();
+    let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     match formal.and_then(|formal| Some((formal, data_key(name, formal)?))) {
         None => Ok(String::new()),
@@ -514,13 +513,13 @@ async fn publish_item(
     let pairs = members.into_iter().filter(|(_, value)| !value.trim().is_empty());
     request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());
     api.info.plugins.prepare(&api.tables, &mut request).await?;
-    let call = ConfigCall::Publish { request: Box::new(request), by: bulk_author(input) };
+    let call = ConfigCall::Publish { request: Box::new(request), source: bulk_author(input) };
     commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
 /// Why nothing was imported or cloned. The HTTP status is 200, with an error code in the body.
 #[derive(Debug, Clone, Copy)]
-enum Failure {
+enum TransferError {
     NoNamespace,
     Metadata,
     InvalidArchive,
@@ -530,18 +529,23 @@ enum Failure {
 
 /// Responds with Nacos' message and the reason: appended to it, or in a separate field in v1, whose
 /// clients compare the message.
-fn failed(input: &Input<'_>, failure: Failure, reason: &str) -> Reply {
-    failed_with(input, failure, reason, json!({ "succCount": 0 }))
+fn failure_reply(input: &Input<'_>, failure: TransferError, reason: &str) -> Reply {
+    failure_reply_with(input, failure, reason, json!({ "succCount": 0 }))
 }
 
-fn failed_with(input: &Input<'_>, failure: Failure, reason: &str, mut data: Value) -> Reply {
+fn failure_reply_with(
+    input: &Input<'_>,
+    failure: TransferError,
+    reason: &str,
+    mut data: Value,
+) -> Reply {
     audit::mark_failed();
     let code = match failure {
-        Failure::NoNamespace => Code::NamespaceNotExist,
-        Failure::Metadata => Code::ImportMetadataIllegal,
-        Failure::InvalidArchive => Code::ImportParseFailed,
-        Failure::Empty => Code::ImportFileEmpty,
-        Failure::NothingSelected => Code::ImportNothingSelected,
+        TransferError::NoNamespace => Code::NamespaceNotExist,
+        TransferError::Metadata => Code::ImportMetadataIllegal,
+        TransferError::InvalidArchive => Code::ImportParseFailed,
+        TransferError::Empty => Code::ImportFileEmpty,
+        TransferError::NothingSelected => Code::ImportNothingSelected,
     };
     let (number, message) = match input.version {
         Version::V1 => {
@@ -556,13 +560,13 @@ fn failed_with(input: &Input<'_>, failure: Failure, reason: &str, mut data: Valu
 }
 
 /// The error code and message in v1.
-fn v1_error(failure: Failure) -> (i32, &'static str) {
+fn v1_error(failure: TransferError) -> (i32, &'static str) {
     match failure {
-        Failure::NoNamespace => (100_001, "目标 namespace 不存在"),
-        Failure::Metadata => (100_002, "导入的元数据非法"),
-        Failure::InvalidArchive => (100_004, "解析数据失败"),
-        Failure::Empty => (100_005, "导入的文件数据为空"),
-        Failure::NothingSelected => (100_006, "没有选择任何配置"),
+        TransferError::NoNamespace => (100_001, "目标 namespace 不存在"),
+        TransferError::Metadata => (100_002, "导入的元数据非法"),
+        TransferError::InvalidArchive => (100_004, "解析数据失败"),
+        TransferError::Empty => (100_005, "导入的文件数据为空"),
+        TransferError::NothingSelected => (100_006, "没有选择任何配置"),
     }
 }
 

@@ -46,7 +46,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     if !is_verbatim {
         api.info.plugins.prepare(&api.tables, &mut request).await?;
     }
-    let call = message::config::Call::Publish { request: Box::new(request), by: author(input) };
+    let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
     let shard_reply = api.call_shard(Call::Config(call)).await?;
     match commit_result(shard_reply) {
         Ok(()) => Ok(done(input.version)),
@@ -71,7 +71,6 @@ pub fn explain_comment(input: &Input<'_>, rejection: CallError) -> CallError {
     ))
 }
 
-/// The request that the parameters and headers describe.
 pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
     let content = content(input)?;
     let mut request = NameParams::from_input(input)?.publish(content);
@@ -94,7 +93,7 @@ fn content(input: &Input<'_>) -> Result<String, HandlerError> {
 /// MD5. Fields that are not given stay.
 pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?;
-    validate::read::serving(&api.tables)?;
+    validate::read::check_ready(&api.tables)?;
     let name = ConfigName {
         data_id: parts.data_id,
         group: parts.group,
@@ -119,7 +118,7 @@ pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         ("schema", details.schema.to_owned()),
     ];
     request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
-    let call = message::config::Call::Publish { request: Box::new(request), by: author(input) };
+    let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
     commit_result(api.call_shard(Call::Config(call)).await?)?;
     Ok(done(input.version))
 }
@@ -157,12 +156,11 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(done(input.version))
 }
 
-/// Sends a remove request to the shard.
 pub async fn send_remove(
     api: &Api,
     request: nacre_proto::config::ConfigRemoveRequest<'static>,
     by: message::config::WriteSource,
 ) -> Result<(), CallError> {
-    let call = message::config::Call::Remove { request: Box::new(request), by };
+    let call = message::config::Call::Remove { request: Box::new(request), source: by };
     commit_result(api.call_shard(Call::Config(call)).await?)
 }

@@ -9,7 +9,7 @@ use crate::http_api::{memory, response};
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::{cooperate, for_each};
-use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::key::{ConfigKey, Core};
 use nacre_shards::message::call::{Call, Name};
@@ -56,14 +56,14 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
         })
     });
     let (start, mut at) = from.transpose()?.unwrap_or((addresses[0], (0, 0)));
-    let (mut found, mut unreachable, mut next) = (Vec::new(), Vec::new(), None);
+    let (mut clients, mut unreachable, mut next) = (Vec::new(), Vec::new(), None);
     for address in addresses.into_iter().filter(|address| *address >= start) {
-        if found.len() >= size {
+        if clients.len() >= size {
             next = Some(format!("0.0.{address}"));
             break;
         }
         let text = input.text("text");
-        let query = NodeQuery::Clients { text, stuck, from: at, rows: size - found.len() };
+        let query = NodeQuery::Clients { text, stuck, from: at, rows: size - clients.len() };
         at = (0, 0);
         let reply = match members.iter().find(|member| member.address == address) {
             Some(other) if other.status != MemberStatus::Local => {
@@ -75,7 +75,7 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
             unreachable.push(address.to_owned());
             continue;
         };
-        found.extend(rows(&reply).iter().filter(|row| may_see(api, input, row)).map(|row| {
+        clients.extend(rows(&reply).iter().filter(|row| is_visible(api, input, row)).map(|row| {
             let mut row = row.clone();
             row["node"] = address.into();
             row
@@ -85,19 +85,20 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
             break;
         }
     }
-    Ok(json!({ "rows": found, "next": next, "silent": unreachable }))
+    Ok(json!({ "rows": clients, "next": next, "silent": unreachable }))
 }
 
 /// Non-administrators see the clients of a namespace if they may read all its configs. Naming
 /// clients have no namespace; they are listed with their services.
-fn may_see(api: &Api, input: &Input<'_>, row: &Value) -> bool {
+fn is_visible(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     let tenant = row["namespaceId"].as_str().unwrap_or_default();
-    if !tenant.is_empty() && !input.reach.reads_in(tenant) {
+    if !tenant.is_empty() && !input.namespace_access.may_read_in(tenant) {
         return false;
     }
     let Some(claims) = &input.claims else { return true };
     let granted = api.authenticator.identities().load().granted(&claims.user);
-    let all_configs = Resource::Item { namespace: tenant, group: "", kind: Kind::Config, name: "" };
+    let all_configs =
+        Resource::Item { namespace: tenant, group: "", kind: ResourceKind::Config, name: "" };
     granted.is_administrator()
         || !tenant.is_empty() && granted.decide(Action::Read, &all_configs).is_ok()
 }
@@ -110,25 +111,25 @@ pub async fn local_page(
     (mut core, mut slot): (u16, u32),
     size: usize,
 ) -> Result<Value, CallError> {
-    let mut found: Vec<Value> = Vec::new();
+    let mut clients: Vec<Value> = Vec::new();
     for _ in 0..QUERIES_MAX {
         if core >= api.core_query.map().cores {
-            return Ok(json!({ "rows": found, "next": null }));
+            return Ok(json!({ "rows": clients, "next": null }));
         }
-        if found.len() >= size {
+        if clients.len() >= size {
             break;
         }
         let text = text.trim().to_owned();
-        let rows = size - found.len();
+        let rows = size - clients.len();
         let filter = RowFilter { text, congested: stuck, rows, ..RowFilter::default() };
         let query = Inspection::Clients { from: slot, filter };
         let InspectionReply::Clients { rows, next } = api.inspect(Core(core), query).await? else {
             return Err(unexpected_reply());
         };
-        found.extend(rows.iter().map(client_json));
+        clients.extend(rows.iter().map(client_json));
         (core, slot) = next.map_or((core + 1, 0), |slot| (core, slot));
     }
-    Ok(json!({ "rows": found, "next": [core, slot] }))
+    Ok(json!({ "rows": clients, "next": [core, slot] }))
 }
 
 fn client_json(row: &ClientRow) -> Value {
@@ -146,20 +147,20 @@ fn client_json(row: &ClientRow) -> Value {
     })
 }
 
-/// What a client publishes, subscribes to and listens to, as far as the user may read it.
+/// What a client publishes, subscribes to and listens to, filtered by the user's read permissions.
 pub async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
-    let found = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
-    let Some((address, mut client)) = found else {
+    let matching = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
+    let Some((address, mut client)) = matching else {
         let text = format!("Client id {} not exist.", response::echoed(id));
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     };
     let mut seen = 0;
     for (list, kind, name) in [
-        ("publishes", Kind::Naming, "serviceName"),
-        ("subscribes", Kind::Naming, "serviceName"),
-        ("listens", Kind::Config, "dataId"),
+        ("publishes", ResourceKind::Naming, "serviceName"),
+        ("subscribes", ResourceKind::Naming, "serviceName"),
+        ("listens", ResourceKind::Config, "dataId"),
     ] {
         let Some(rows) = client[list].as_array_mut() else { continue };
         for_each(std::mem::take(rows), |row| {
@@ -190,7 +191,7 @@ pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
         // Scans all clients without a connection, which costs as much as a search.
         let _walking = api.searches.acquire()?;
         return match find::client(api, id, Version::V3).await {
-            Ok(found) => by_address(id, &found).await,
+            Ok(data) => by_address(id, &data).await,
             Err(rejection) if rejection.reason == ErrorKind::NotFound => Ok(Value::Null),
             Err(rejection) => Err(rejection),
         };
@@ -242,7 +243,7 @@ fn instance(row: &PublisherRow) -> Value {
 }
 
 /// A client without a connection.
-async fn by_address(id: &str, found: &ClientData) -> Result<Value, CallError> {
+async fn by_address(id: &str, data: &ClientData) -> Result<Value, CallError> {
     let to_json = |row: &AddressRow, instance: Option<&str>| {
         let service = &row.service;
         json!({
@@ -254,7 +255,7 @@ async fn by_address(id: &str, found: &ClientData) -> Result<Value, CallError> {
             "clusterName": instance,
         })
     };
-    let active_ms = Some(found.active_ms()).filter(|at_ms| *at_ms > 0);
+    let active_ms = Some(data.active_ms()).filter(|at_ms| *at_ms > 0);
     let mut client = json!({
         "clientId": id,
         "ip": id.rsplit_once(':').map_or(id, |(ip, _)| ip),
@@ -264,7 +265,7 @@ async fn by_address(id: &str, found: &ClientData) -> Result<Value, CallError> {
         "subscribes": [],
         "listens": [],
     });
-    match found {
+    match data {
         ClientData::Persistent(rows) => client["publishes"] = encode_array(rows, instance).await?,
         ClientData::Addresses(rows) => {
             let encode = |row: &AddressRow| match &row.role {
@@ -333,7 +334,7 @@ pub async fn set_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallErro
         let resource = Resource::Item {
             namespace: &namespace,
             group: &group,
-            kind: Kind::Naming,
+            kind: ResourceKind::Naming,
             name: &service,
         };
         let is_allowed = api.is_allowed(input, Action::Write, &resource);

@@ -7,7 +7,7 @@ use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Clients listed; all are counted.
+/// Maximum number of clients listed; all are counted.
 const ROWS_MAX: usize = 100;
 
 /// The kind of resource whose changes are pushed to clients.

@@ -71,15 +71,15 @@ fn merge_replies(
     };
     let mut all: Vec<Value> = addresses.iter().zip(hosts).map(empty_row).collect();
     for (address, reply) in &replies.replies {
-        for found in rows(reply) {
-            let at = found["at"].as_u64().and_then(|at| usize::try_from(at).ok());
-            let (Some(Value::Object(row)), Value::Object(found)) =
-                (at.and_then(|at| all.get_mut(at)), found)
+        for detail in rows(reply) {
+            let at = detail["at"].as_u64().and_then(|at| usize::try_from(at).ok());
+            let (Some(Value::Object(row)), Value::Object(detail)) =
+                (at.and_then(|at| all.get_mut(at)), detail)
             else {
                 continue;
             };
             row.extend(
-                found
+                detail
                     .iter()
                     .filter(|(key, _)| *key != "at")
                     .map(|(key, value)| (key.clone(), value.clone())),
@@ -107,25 +107,25 @@ pub async fn local_health(
         cluster: cluster.as_str().into(),
     };
     let addresses: Vec<InstanceAddr> = addresses.iter().map(to_address).collect();
-    let (mut found, mut next) = (Vec::new(), Some(0));
+    let (mut sources, mut next) = (Vec::new(), Some(0));
     while let Some(from) = next {
         let query =
             Inspection::Health { service: service.clone(), addresses: addresses.clone(), from };
-        let InspectionReply::Health { found: more, next: further } =
+        let InspectionReply::Health { found: more, next: next_cursor } =
             api.inspect(core, query).await?
         else {
             return Err(unexpected_reply());
         };
-        found.extend(more);
-        next = further;
+        sources.extend(more);
+        next = next_cursor;
     }
     let conn = |(_, liveness): &(usize, HealthSource)| match liveness {
         HealthSource::Connection(conn) => Some(*conn),
         _ => None,
     };
-    let conns: Vec<ConnKey> = found.iter().filter_map(conn).collect();
+    let conns: Vec<ConnKey> = sources.iter().filter_map(conn).collect();
     let clients = ids(api, &conns).await?;
-    let rows: Vec<Value> = found
+    let rows: Vec<Value> = sources
         .iter()
         .filter_map(|(at, liveness)| row(*at, liveness, &addresses[*at], &clients))
         .collect();

@@ -6,7 +6,7 @@ use crate::http_api::input::Input;
 use crate::http_api::namespace;
 use nacre_auth::Scope;
 use nacre_proto::code::Code;
-use nacre_shards::auth::{Action, Granted, Kind, Resource};
+use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 
@@ -37,12 +37,12 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     };
     let all = namespace::all(api).await?;
     let mut namespaces = Vec::new();
-    let is_open = |id: &str| other.is_some() || input.reach.reads_in(id);
-    for (id, namespace, _) in all.iter().filter(|(id, ..)| is_open(id)) {
-        if let Some(mut right) = namespace_access(granted.as_ref(), id) {
-            right["namespace"] = (&**id).into();
-            right["name"] = (&*namespace.name).into();
-            namespaces.push(right);
+    let is_visible = |id: &str| other.is_some() || input.namespace_access.may_read_in(id);
+    for (id, namespace, _) in all.iter().filter(|(id, ..)| is_visible(id)) {
+        if let Some(mut access) = namespace_access(granted.as_ref(), id) {
+            access["namespace"] = (&**id).into();
+            access["name"] = (&*namespace.name).into();
+            namespaces.push(access);
         }
     }
     let known_passwords = match caller.is_some_and(|caller| identities.is_administrator(caller)) {
@@ -52,7 +52,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     Ok(json!({
         "username": user,
         "knownPasswords": known_passwords,
-        "administrator": granted.as_ref().is_none_or(Granted::is_administrator),
+        "administrator": granted.as_ref().is_none_or(UserPermissions::is_administrator),
         "loginsOn": api.authenticator.is_enabled_for(Scope::Console),
         "functionMode": api.function_mode().name(),
         "aiEnabled": api.has_ai(),
@@ -61,7 +61,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
 }
 
 /// `None`: nothing in this namespace may be read or written.
-fn namespace_access(granted: Option<&Granted>, namespace: &str) -> Option<Value> {
+fn namespace_access(granted: Option<&UserPermissions>, namespace: &str) -> Option<Value> {
     let Some(granted) = granted else {
         return Some(json!({ "services": "rw", "configs": "rw", "ai": "rw", "some": [] }));
     };
@@ -75,11 +75,12 @@ fn namespace_access(granted: Option<&Granted>, namespace: &str) -> Option<Value>
         (false, true) => "w",
         (false, false) => "",
     };
-    let [services, configs, ai] = [Kind::Naming, Kind::Config, Kind::Ai].map(access_to);
+    let [services, configs, ai] =
+        [ResourceKind::Naming, ResourceKind::Config, ResourceKind::Ai].map(access_to);
     let partial: Vec<Value> = match services.is_empty() || configs.is_empty() {
         true => {
-            let rows = granted.within(namespace);
-            rows.map(|(access_to, right)| json!({ "resource": access_to, "action": right.text() }))
+            let rows = granted.in_namespace(namespace);
+            rows.map(|(access_to, permission)| json!({ "resource": access_to, "action": permission.text() }))
                 .collect()
         }
         false => Vec::new(),

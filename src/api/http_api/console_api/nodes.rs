@@ -26,7 +26,10 @@ pub type InstanceKey = (String, i32, String);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum NodeQuery {
     /// Why these instances of a service are healthy or not.
-    Health { service: ResourceName, places: Vec<InstanceKey> },
+    Health {
+        service: ResourceName,
+        places: Vec<InstanceKey>,
+    },
     /// Clients whose id, address or application contains the text, starting at a cursor. `stuck`:
     /// only those that have stopped reading their socket.
     Clients {
@@ -37,24 +40,34 @@ pub enum NodeQuery {
         rows: usize,
     },
     /// Everything about one client.
-    Client { id: String },
+    Client {
+        id: String,
+    },
     /// Which clients have the latest state of a config or service.
-    Delivery { of: WatchKind, name: ResourceName },
+    Delivery {
+        of: WatchKind,
+        name: ResourceName,
+    },
     /// The counts of the long polls since each recent change of a config.
     PollReceipts(ResourceName),
     /// Services that need attention.
     Troubles,
     /// Subscribers of services, starting at an offset.
-    Subscribers { of: SubscriberQuery, from: u64, rows: usize },
+    Subscribers {
+        of: SubscriberQuery,
+        from: u64,
+        rows: usize,
+    },
     /// The listeners of a config, or the configs that a client listens to.
     Listeners(ListenerQuery),
-    /// The rate and connection limit rules.
     Rules,
-    /// Which plugins are enabled.
     Plugins,
     /// A write: the node applies and persists this rule. Without a point it is the connection rule;
     /// blank text removes the rule.
-    PutRule { point: Option<String>, text: String },
+    PutRule {
+        point: Option<String>,
+        text: String,
+    },
 }
 
 /// The nodes' replies with their addresses, and the addresses of the nodes that did not reply.
@@ -68,7 +81,7 @@ pub struct NodeResponses {
 pub async fn handle_query(api: &Api, query: &[u8]) -> Bytes {
     let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
     match query_local(api, &query).await {
-        Ok(answer) => Document::from(answer).into_bytes().await.unwrap_or_default(),
+        Ok(reply) => Document::from(reply).into_bytes().await.unwrap_or_default(),
         Err(_) => Bytes::new(),
     }
 }
@@ -81,16 +94,13 @@ pub fn local_address(api: &Api) -> String {
 }
 
 /// Queries all nodes concurrently. This node's reply comes first.
-///
-/// # Errors
-/// A core of this node does not answer.
 pub async fn query_all(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
-    let (mut responses, own) = future::zip(query_others(api, query), query_local(api, query)).await;
-    responses.replies.insert(0, (local_address(api), own?));
+    let (mut responses, local) =
+        future::zip(query_others(api, query), query_local(api, query)).await;
+    responses.replies.insert(0, (local_address(api), local?));
     Ok(responses)
 }
 
-/// Queries the other nodes concurrently.
 pub async fn query_others(api: &Api, query: &NodeQuery) -> NodeResponses {
     let members = api.info.members.snapshot();
     let others = members.iter().filter(|member| member.status != MemberStatus::Local);
@@ -128,8 +138,8 @@ fn send_query<'a>(
     Some(api.call_shard(Call::Distro { core: Core(0), request }))
 }
 
-async fn decode_reply(answer: Result<CallResult, CallError>) -> Option<Value> {
-    let Ok(CallResult::Distro(reply)) = answer else { return None };
-    let Reply::QueryResponse { response: answer } = *reply else { return None };
-    memory::parse_json(answer.len(), move || serde_json::from_slice(&answer).ok()).await.ok()?
+async fn decode_reply(result: Result<CallResult, CallError>) -> Option<Value> {
+    let Ok(CallResult::Distro(reply)) = result else { return None };
+    let Reply::QueryResponse { response: result } = *reply else { return None };
+    memory::parse_json(result.len(), move || serde_json::from_slice(&result).ok()).await.ok()?
 }

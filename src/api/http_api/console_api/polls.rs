@@ -16,7 +16,7 @@ const ADDRESSES_MAX: usize = 100;
 /// as if they had expired.
 const RECEIPTS_MAX: usize = 65_536;
 
-/// A [`PollReceipt`] between nodes.
+/// The form of a [`PollReceipt`] that is sent between nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Receipt {
     ip: String,
@@ -29,7 +29,6 @@ struct Receipt {
     has_outdated_poll: bool,
 }
 
-/// The receipts of this node.
 pub async fn local_receipts(
     api: &Api,
     (namespace, group, data_id): &ResourceName,
@@ -54,8 +53,8 @@ pub async fn local_receipts(
     serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| unexpected_reply())
 }
 
-/// The outdated clients of all nodes, and the number of those that have returned and are polling.
-/// Null if more than `unreachable` nodes do not respond, as nodes of earlier releases do not.
+/// The outdated clients of all nodes, and the number of those that are polling again. Null if more
+/// than `unreachable` nodes fail to respond; nodes of earlier releases never respond to this query.
 pub async fn outdated(
     api: &Api,
     name: ResourceName,

@@ -28,7 +28,6 @@ pub async fn list(api: &Api) -> Result<Value, CallError> {
     )
 }
 
-/// The active rules of this node.
 pub fn local_rules(api: &Api) -> Value {
     let (limits, metrics) = (&api.info.limits, &api.info.metrics);
     let (max, rejected) = limits.connections();
@@ -39,7 +38,7 @@ pub fn local_rules(api: &Api) -> Value {
             "countLimit": max,
             "open": metrics.connections() + metrics.gauge(Gauge::LongPolls),
             "refused": rejected,
-            "monitorIpList": *limits.watched.addresses(),
+            "monitorIpList": *limits.monitored.addresses(),
         },
     })
 }
@@ -62,7 +61,6 @@ fn rule_json(status: &RuleStatus) -> Value {
     })
 }
 
-/// Sets the rule of a point.
 pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let point = point(input)?;
     let max = input.required("maxCount")?;
@@ -83,7 +81,6 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     change(api, Some(point), file.to_string()).await
 }
 
-/// Removes the rule of a point.
 pub async fn remove(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     change(api, Some(point(input)?), String::new()).await
 }
@@ -103,7 +100,6 @@ pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Call
     change(api, None, file.to_string()).await
 }
 
-/// Removes the connection rule.
 pub async fn remove_connections(api: &Api) -> Result<Value, CallError> {
     change(api, None, String::new()).await
 }

@@ -5,7 +5,7 @@ use super::nodes::{self, NodeQuery};
 use super::{Api, CallError, may_read, rows, unexpected_reply};
 use crate::http_api::input::Input;
 use crate::http_api::memory;
-use crate::http_api::top::Top;
+use crate::http_api::top::TopK;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_service;
@@ -71,7 +71,7 @@ async fn cached(
     Ok(scan)
 }
 
-/// What is wrong with a service; the worst first.
+/// A service's health problem, ordered from most to least severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ProblemKind {
     /// It has no healthy instance.
@@ -159,12 +159,12 @@ pub async fn local_report(api: &Api) -> Result<Value, CallError> {
         if problem.subscribers.0 > 0 {
             count += 1;
             let worst = namespaces.entry(problem.service.namespace());
-            worst.or_insert_with(|| Top::new(REPORTED_PER_NAMESPACE_MAX)).push(problem);
+            worst.or_insert_with(|| TopK::new(REPORTED_PER_NAMESPACE_MAX)).push(problem);
         }
     })
     .await;
     // Round-robin over the namespaces, so that none displaces the others.
-    let mut reported = Top::new(REPORTED_MAX);
+    let mut reported = TopK::new(REPORTED_MAX);
     for worst in namespaces.into_values() {
         for_each(worst.into_page(0).await.into_iter().enumerate(), |it| reported.push(it)).await;
     }
@@ -237,11 +237,12 @@ async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
     Ok(Scan { problems, unreachable: responses.unreachable, is_truncated })
 }
 
-/// The problems of one namespace, and their number in the others, as far as the user may read them.
+/// The problems of one namespace and the problem counts of the others, filtered by the user's read
+/// permissions.
 pub async fn namespace_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let requested = input.get("namespaceId").unwrap_or(PUBLIC);
     let scan = cached(api, &api.info.problems.all, scan_cluster(api)).await?;
-    let (mut worst, mut counts) = (Top::new(ROWS_MAX), BTreeMap::<&str, u64>::new());
+    let (mut worst, mut counts) = (TopK::new(ROWS_MAX), BTreeMap::<&str, u64>::new());
     for_each(&scan.problems, |problem| {
         if may_read(api, input, &for_service(&problem.service)) {
             *counts.entry(problem.service.namespace()).or_default() += 1;

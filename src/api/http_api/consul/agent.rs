@@ -15,7 +15,7 @@ const SECTIONS: &str = "acl agent catalog config connect coordinate discovery-ch
 /// `GET /v1/agent/self`. Consul's client expects an object of objects, and Prometheus the
 /// datacenter.
 pub fn describe(request: &Request<'_>) -> Outcome {
-    let (any_service, local) = (request.service_key("any")?, request.ends.local);
+    let (any_service, local) = (request.service_key("any")?, request.conn.local);
     let (datacenter, ip) = (any_service.namespace(), local.ip().to_canonical().to_string());
     let body = json!({
         "Config": {"Datacenter": datacenter, "NodeName": ip, "Server": true},
@@ -27,12 +27,12 @@ pub fn describe(request: &Request<'_>) -> Outcome {
 
 /// `GET /v1/status/leader`: the leader's HTTP address. As in Consul, it is empty if there is none.
 pub fn leader(request: &Request<'_>) -> Reply {
-    let facts = &request.api.info;
-    let (members, health) = (facts.members.snapshot(), facts.members.health());
+    let info = &request.api.info;
+    let (members, health) = (info.members.snapshot(), info.members.health());
     let leader =
         members.iter().find(|member| member.is_leader && member.status != MemberStatus::Down);
     let address = match health {
-        None if members.is_empty() => request.ends.local.to_string(),
+        None if members.is_empty() => request.conn.local.to_string(),
         Some(health) if !health.has_quorum => String::new(),
         _ => leader.map(|member| member.address.clone()).unwrap_or_default(),
     };
@@ -42,7 +42,7 @@ pub fn leader(request: &Request<'_>) -> Reply {
 /// Whether a path belongs to Consul's API, supported or not.
 pub fn is_consul_path(path: &str) -> bool {
     let section = path.strip_prefix("/v1/").and_then(|rest| rest.split('/').next());
-    SECTIONS.split(' ').any(|known| Some(known) == section)
+    SECTIONS.split(' ').any(|name| Some(name) == section)
 }
 
 /// Not 404, which Consul's clients take for a missing key or service.

@@ -1,11 +1,11 @@
-//! What all queries share: `index` and `wait`, the limits of a blocked query, and the response.
+//! Blocking queries: the `index` and `wait` parameters, their limits, and the response.
 //!
 //! `X-Consul-Index` is a digest of the response, not a counter. So it means the same on every node
 //! and after a restart, and a query blocks exactly while its response would be unchanged.
 
 use super::document::{CHUNK_BYTES, Document};
 use super::instance;
-use super::pace::{TURN, pace};
+use super::pace::{TURN_BUDGET, pace};
 use super::request::Request;
 use crate::http_api::identity::denial_rejection;
 use bytes::Bytes;
@@ -34,21 +34,21 @@ const WAIT_MAX_MS: u64 = 600_000;
 /// Time for the response after the wait.
 const RESPONSE_SECONDS: u16 = 30;
 
-/// The fixed cost of a response, besides its bytes; see [`TURN`].
-const RESPONSE_WORK: usize = TURN / 32;
+/// The fixed cost of a response, besides its bytes; see [`TURN_BUDGET`].
+const RESPONSE_WORK: usize = TURN_BUDGET / 32;
 
 thread_local! {
     static WATCHES: Cell<usize> = const { Cell::new(0) };
 }
 
 /// The parameters of a blocking query.
-pub struct Wait {
+pub struct WaitParams {
     /// The index of the client's last response; 0 if none.
     pub index: u64,
     duration_ms: u64,
 }
 
-impl Wait {
+impl WaitParams {
     /// Also fails if this node's instance lists are incomplete.
     pub fn from_request(request: &Request<'_>) -> Result<Self, CallError> {
         let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
@@ -65,7 +65,7 @@ impl Wait {
         Ok(Self { index, duration_ms })
     }
 
-    /// `services`: those that the user must stay allowed to read.
+    /// `services`: the services for which the user must keep read permission.
     pub fn begin<'a>(
         &self,
         request: &'a Request<'a>,
@@ -81,7 +81,7 @@ impl Wait {
             return Err(CallError::busy(heap::RESPONSE_REJECTED));
         }
         WATCHES.set(WATCHES.get() + watches);
-        request.ends.deadline.extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
+        request.conn.deadline.extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
         let deadline_ms = request.api.metrics.1.elapsed_ms() + self.duration_ms;
         Ok(BlockedQuery { request, services, deadline_ms, epoch: None })
     }
@@ -120,9 +120,9 @@ impl BlockedQuery<'_> {
         pause(Duration::from_millis(self.left_ms().min(duration_ms))).await;
     }
 
-    /// Whether the time is over or the node stops. Fails if the node's lists have become
+    /// Whether the wait has expired or the node is stopping. Fails if the node's lists have become
     /// incomplete, or if the user was revoked or has lost a permission.
-    pub fn is_over(&mut self) -> Result<bool, CallError> {
+    pub fn is_finished(&mut self) -> Result<bool, CallError> {
         let (request, api) = (self.request, self.request.api);
         api.info.readiness.check_lists()?;
         let epoch = Some(api.authenticator.identities().load().epoch());
@@ -157,20 +157,20 @@ pub async fn respond(
     brackets: &'static str,
 ) -> Result<Reply, CallError> {
     let (open, close) = brackets.split_at(1);
-    let mut pieces = vec![Bytes::from(open)];
+    let mut chunks = vec![Bytes::from(open)];
     for document in documents.iter().filter(|document| document.bytes > 0) {
-        pieces.extend((pieces.len() > 1).then_some(Bytes::from_static(b",")));
-        pieces.extend(document.chunks.iter().cloned());
+        chunks.extend((chunks.len() > 1).then_some(Bytes::from_static(b",")));
+        chunks.extend(document.chunks.iter().cloned());
     }
-    pieces.push(close.into());
-    let bytes: usize = pieces.iter().map(Bytes::len).sum();
+    chunks.push(close.into());
+    let bytes: usize = chunks.iter().map(Bytes::len).sum();
     pace(RESPONSE_WORK + bytes.min(2 * CHUNK_BYTES)).await;
     // The node may have lost its peers while the documents were built.
     request.api.info.readiness.check_lists()?;
     let index = index_of(&documents);
     let mut reply = match bytes < GZIP_BYTES_MIN {
-        true => reply::json(StatusCode::OK, pieces.concat()),
-        false => streamed(pieces, documents),
+        true => reply::json(StatusCode::OK, chunks.concat()),
+        false => streamed(chunks, documents),
     };
     let headers = reply.headers_mut();
     headers.insert(header::CONTENT_LENGTH, bytes.into());

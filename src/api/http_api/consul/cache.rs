@@ -62,7 +62,7 @@ struct Entry {
     needed_revision: Cell<u64>,
     /// `Some` during a build: the requests that wait for it.
     waiters: RefCell<Option<Vec<Waker>>>,
-    /// The largest size that it was counted with.
+    /// The largest size that has been counted toward the cache's growth.
     bytes: Cell<usize>,
 }
 
@@ -137,7 +137,7 @@ pub async fn get(
         cached.revision >= revision
             || freshness == Freshness::Eventual && now() < cached.usable_until
     };
-    let found =
+    let lookup =
         poll_fn(|context| match (&*entry.latest.borrow(), &mut *entry.waiters.borrow_mut()) {
             (Some(Ok(cached)), _) if is_usable(cached) => Poll::Ready(Some(Ok(cached.clone()))),
             (Some(Err(error)), _) if has_waited => Poll::Ready(Some(Err(error.clone()))),
@@ -148,17 +148,18 @@ pub async fn get(
             }
             (_, None) => Poll::Ready(None),
         });
-    if let Some(result) = found.await {
+    if let Some(result) = lookup.await {
         return result;
     }
     entry.latest.take();
     entry.waiters.replace(Some(Vec::new()));
-    let (_building, revision, began) = (BuildGuard(&entry), entry.needed_revision.get(), now());
+    let (_building, revision, started_at) =
+        (BuildGuard(&entry), entry.needed_revision.get(), now());
     let result = build().await.map(|document| {
         let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
         CACHE.with_borrow_mut(|cache| cache.grow(entry.bytes.get() - counted));
-        let rests_until = now() + ((now() - began) * STALE_FACTOR).min(STALE_MAX);
-        Cached { document: Rc::new(document), revision, usable_until: rests_until }
+        let stale_deadline = now() + ((now() - started_at) * STALE_FACTOR).min(STALE_MAX);
+        Cached { document: Rc::new(document), revision, usable_until: stale_deadline }
     });
     entry.latest.replace(Some(result.clone()));
     result
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiting_request_takes_over_an_abandoned_build() {
+    fn waiter_takes_over_abandoned_build() {
         run(async {
             let key = key("n");
             let mut first = Box::pin(get(&key, 1, Freshness::Current, async || pending().await));
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_is_bounded() {
+    fn cache_size_is_bounded() {
         let entries_max = GROWTH_BYTES_MAX as usize / ENTRY_BYTES + 2;
         run(async {
             for number in 0..3 * entries_max {

@@ -1,16 +1,16 @@
 //! The queries for a whole namespace. They read its instances from the owner cores in pages.
 
-use super::blocking::{self, Wait};
+use super::blocking::{self, WaitParams};
 use super::cache::{self, Cached, Freshness, Key};
 use super::document::{Document, Rows};
 use super::entry::{self, Format, Instance};
 use super::instance;
-use super::pace::{TURN, pace};
+use super::pace::{TURN_BUDGET, pace};
 use super::request::Request;
 use crate::http_api::identity::denial_rejection;
 use crate::http_api::{Api, Outcome, unexpected_reply};
 use nacre_auth::ext_authz::Protocol;
-use nacre_shards::auth::identities::Granted;
+use nacre_shards::auth::identities::UserPermissions;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial};
 use nacre_shards::key::ServiceKey;
@@ -41,11 +41,11 @@ async fn respond(request: &Request<'_>, lists_checks: bool) -> Outcome {
     let any_service = request.service_key("any")?;
     let query = Query { request, namespace: any_service.namespace(), lists_checks };
     query.check_policy().await?;
-    let wait = Wait::from_request(request)?;
+    let wait = WaitParams::from_request(request)?;
     let (mut state, mut cached) = query.read(Freshness::Current).await?;
     if blocking::index_of([&cached.document]) == wait.index {
         let (mut blocked, digest) = (wait.begin(request, &[])?, cached.document.digest);
-        while !blocked.is_over()? && cached.document.digest == digest {
+        while !blocked.is_finished()? && cached.document.digest == digest {
             blocked.sleep(POLL_INTERVAL_MS).await;
             if query.state() != state {
                 (state, cached) = query.read(Freshness::Eventual).await?;
@@ -70,8 +70,9 @@ impl Query<'_> {
     async fn check_policy(&self) -> Result<(), CallError> {
         let Request { api, claims, source, .. } = self.request;
         let from = (*source, Protocol::Http);
-        let reach = api.authenticator.reach(claims.as_deref(), from, &[Action::Read]).await;
-        match reach.map_err(denial_rejection)?.reads_in(self.namespace) {
+        let reach =
+            api.authenticator.namespace_access(claims.as_deref(), from, &[Action::Read]).await;
+        match reach.map_err(denial_rejection)?.may_read_in(self.namespace) {
             true => Ok(()),
             false => Err(denial_rejection(Denial::Policy)),
         }
@@ -103,12 +104,14 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
     if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_in(namespace)) {
         return Ok(Document::default());
     }
-    let of = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
+    let target_filter = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
     for core in api.core_query.cores() {
         let mut next = Some((0, 0));
         while let Some(from) = next {
-            pace(TURN / 2).await;
-            let page = api.inspect(core, Inspection::Targets { from, filter: of.clone() }).await?;
+            pace(TURN_BUDGET / 2).await;
+            let page = api
+                .inspect(core, Inspection::Targets { from, filter: target_filter.clone() })
+                .await?;
             let InspectionReply::Targets { rows, next: after } = page else {
                 return Err(unexpected_reply());
             };
@@ -127,7 +130,7 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
 #[derive(Default)]
 struct Listing {
     /// `None` if the user may read everything.
-    granted: Option<Granted>,
+    granted: Option<UserPermissions>,
     lists_checks: bool,
     rows: Rows,
     /// The last service with its tags; the next page may have more of its instances.
@@ -139,7 +142,8 @@ struct Listing {
 
 impl Listing {
     async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), CallError> {
-        let may_read = |granted: &Granted| granted.decide(Action::Read, &for_service(&service));
+        let may_read =
+            |granted: &UserPermissions| granted.decide(Action::Read, &for_service(&service));
         // Traefik gives up on all services if the query for one of them is rejected.
         if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
             || !instance::can_be_queried(&service)
@@ -151,7 +155,7 @@ impl Listing {
         }
         for host in hosts {
             self.work += INSTANCE_WORK + METADATA_WORK * host.metadata().len();
-            if self.work >= TURN {
+            if self.work >= TURN_BUDGET {
                 pace(std::mem::take(&mut self.work)).await;
             }
             let Some(instance) = Instance::from_host(host)? else { continue };

@@ -2,7 +2,7 @@
 
 use super::instance::truncate_digest;
 use super::pace::pace;
-use crate::http_api::unsent::Unsent;
+use crate::http_api::unsent::UnsentBytes;
 use bytes::Bytes;
 use nacre_shards::message::result::CallError;
 use sha2::{Digest, Sha256};
@@ -24,7 +24,7 @@ pub struct Document {
     pub bytes: usize,
     /// The same on every node; 0 if there are no rows.
     pub digest: u64,
-    _memory: Unsent,
+    _memory: UnsentBytes,
 }
 
 /// The rows of a document that is being built. They are sorted, because the order of instances
@@ -33,7 +33,7 @@ pub struct Document {
 pub struct Rows {
     rows: BTreeSet<Box<[u8]>>,
     bytes: usize,
-    memory: Unsent,
+    memory: UnsentBytes,
 }
 
 impl Rows {

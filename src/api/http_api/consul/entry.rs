@@ -50,7 +50,9 @@ impl Selection {
     pub fn matches(&self, instance: &Instance) -> bool {
         let has_tags = || {
             let tags = instance.tags();
-            self.tags.iter().all(|wanted| tags.iter().any(|tag| tag.eq_ignore_ascii_case(wanted)))
+            self.tags
+                .iter()
+                .all(|required| tags.iter().any(|tag| tag.eq_ignore_ascii_case(required)))
         };
         (instance.healthy || !self.passing_only) && (self.tags.is_empty() || has_tags())
     }
@@ -125,8 +127,9 @@ impl Instance {
         let id = &*metadata.remove(ID_KEY).unwrap_or_else(|| format!("{name}-{ip}-{port}"));
         metadata.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
         out.clear();
-        // Dapr reloads a service only if a (Node, ServiceID) comes, goes or changes its status.
-        // With a digest of the metadata in Node, it also notices a new DAPR_PORT under the same ID.
+        // Dapr reloads a service only if a (Node, ServiceID) appears, disappears or changes its
+        // status. With a digest of the metadata in Node, it also notices a new DAPR_PORT under the
+        // same ID.
         let node = &*if has_sidecar {
             write(out, &(port, &metadata));
             format!("{ip}-{:012x}", instance::digest(out))

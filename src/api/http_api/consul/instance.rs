@@ -56,16 +56,16 @@ pub fn has_value(host: &Host, key: &str, value: &str) -> bool {
 
 /// All services with persistent instances in the group that the Consul API uses.
 pub async fn services(api: &Api) -> Vec<Arc<Entry>> {
-    let mut found = Vec::new();
+    let mut result = Vec::new();
     for index in 0..SLOTS {
         let slot = api.tables.services().slot(index);
         let entries = slot.entries.iter().filter(|entry| entry.key.group() == DEFAULT_GROUP);
-        found.extend(entries.filter(|entry| !entry.instances.is_empty()).cloned());
+        result.extend(entries.filter(|entry| !entry.instances.is_empty()).cloned());
         if index % SLOTS_PER_STEP == 0 {
             futures_lite::future::yield_now().await;
         }
     }
-    found
+    result
 }
 
 pub fn name(key: &ServiceKey) -> Name {

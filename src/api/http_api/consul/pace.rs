@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 /// The work of one turn, about half a millisecond. The unit is the time to send one byte.
-pub const TURN: usize = 512 << 10;
+pub const TURN_BUDGET: usize = 512 << 10;
 
 /// A task that waits; it may continue once the queue has dropped its copy.
 type Waiter = Rc<Cell<Option<Waker>>>;
@@ -30,7 +30,7 @@ thread_local! {
 /// Waits for a turn in which there is time for this much work. First come, first served.
 pub async fn pace(work: usize) {
     let waiter = PACER.with_borrow_mut(|pacer| {
-        if pacer.queue.is_empty() && pacer.spent < TURN {
+        if pacer.queue.is_empty() && pacer.spent < TURN_BUDGET {
             pacer.spent += work;
             return None;
         }
@@ -52,7 +52,7 @@ pub async fn pace(work: usize) {
 async fn admit_waiters() {
     let admit = |pacer: &mut Pacer| {
         pacer.spent = 0;
-        while pacer.spent < TURN
+        while pacer.spent < TURN_BUDGET
             && let Some((work, waiter)) = pacer.queue.pop_front()
         {
             pacer.spent += work;
@@ -77,7 +77,7 @@ mod tests {
             for number in 0..100 {
                 let served = served.clone();
                 let request = async move {
-                    pace(TURN / 4).await;
+                    pace(TURN_BUDGET / 4).await;
                     served.borrow_mut().push(number);
                 };
                 spawn(request).detach();

@@ -1,6 +1,6 @@
 //! The queries for the instances of named services.
 
-use super::blocking::{self, Wait};
+use super::blocking::{self, WaitParams};
 use super::cache::{self, Freshness, Key};
 use super::document::{Document, Rows};
 use super::entry::{Format, Instance, Selection, Sidecars};
@@ -113,7 +113,7 @@ fn parse_filter(mut filter: &str) -> Option<BTreeSet<&str>> {
 }
 
 async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selection) -> Outcome {
-    let (api, wait) = (request.api, Wait::from_request(request)?);
+    let (api, wait) = (request.api, WaitParams::from_request(request)?);
     let selection = Rc::new(selection);
     let mut documents = Vec::new();
     for key in keys {
@@ -128,7 +128,7 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
     };
     let mut watches: FuturesUnordered<_> = (0..keys.len()).map(|at| watch(at, 0)).collect();
     let mut is_changed = false;
-    while !blocked.is_over()? && !is_changed {
+    while !blocked.is_finished()? && !is_changed {
         let update = async {
             let Some(update) = watches.next().await else { return future::pending().await };
             Some(update)
@@ -161,7 +161,7 @@ async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>,
     let call = Call::Watch { name: instance::name(key), after };
     match api.shard_client.call_cancellable(call, Call::CancelWatch).await {
         CallResult::View(view) => Ok(view),
-        CallResult::Rejected(refused) => Err(refused),
+        CallResult::Rejected(error) => Err(error),
         other => Err(unexpected(&other)),
     }
 }

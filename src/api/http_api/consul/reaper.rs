@@ -1,5 +1,5 @@
 //! Removes the instances of dead sidecars. Dapr registers only once, so a wrong removal lasts until
-//! the sidecar restarts: every doubt restarts the timeout.
+//! the sidecar restarts. Any inconclusive scan therefore restarts the timeout.
 
 use super::instance;
 use super::store::catch_up;
@@ -86,7 +86,7 @@ async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     dead
 }
 
-/// With the namespace, so that no registration causes a removal in another one.
+/// Includes the namespace, so that a registration cannot cause a removal in another namespace.
 fn check_address<'a>(
     entry: &'a Entry,
     instance: &'a PersistentInstance,
@@ -103,9 +103,9 @@ async fn last_outcome(
     instance: &PersistentInstance,
 ) -> Option<ProbeOutcome> {
     let host = &instance.host;
-    let place =
+    let address =
         InstanceAddr { ip: host.ip().into(), port: host.port(), cluster: host.cluster().into() };
-    let query = Inspection::Health { service: service.clone(), addresses: vec![place], from: 0 };
+    let query = Inspection::Health { service: service.clone(), addresses: vec![address], from: 0 };
     let owner = api.core_query.map().owner(service).0;
     let InspectionReply::Health { found, .. } = api.core_query.inspect(owner, query).await? else {
         return None;

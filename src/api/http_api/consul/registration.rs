@@ -67,7 +67,6 @@ struct Check {
     status: String,
 }
 
-/// A valid registration.
 #[derive(Debug)]
 pub struct Registration {
     pub id: String,

@@ -36,7 +36,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 pub struct Request<'a> {
     pub api: &'a Api,
-    pub ends: &'a ConnectionInfo,
+    pub conn: &'a ConnectionInfo,
     /// The client's address, as reported by trusted proxies.
     pub source: IpAddr,
     /// `None` if authentication is off.
@@ -49,8 +49,8 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub fn new(api: &'a Api, route: &Route, ends: &'a ConnectionInfo, head: &'a Parts) -> Self {
-        let peer = ends.peer.ip().to_canonical();
+    pub fn new(api: &'a Api, route: &Route, conn: &'a ConnectionInfo, head: &'a Parts) -> Self {
+        let peer = conn.peer.ip().to_canonical();
         let source = source(peer, head, &api.info.trusted_proxies);
         let audit = (route.verb == Verb::Put && audit::is_enabled()).then(|| {
             let claimed = header_str(head, X_FORWARDED_FOR).or_else(|| header_str(head, X_REAL_IP));
@@ -64,7 +64,7 @@ impl<'a> Request<'a> {
             audit::Request::new(source, true)
         });
         let received_ms = api.metrics.1.elapsed_ms();
-        Self { api, ends, source, claims: None, audit, head, query: Form::default(), received_ms }
+        Self { api, conn, source, claims: None, audit, head, query: Form::default(), received_ms }
     }
 
     pub fn parse_query(&mut self) -> Result<(), CallError> {
@@ -73,7 +73,6 @@ impl<'a> Request<'a> {
         self.reject_parameters(&UNSUPPORTED)
     }
 
-    /// Fails if the query has one of these parameters.
     pub fn reject_parameters(&self, unsupported: &[&str]) -> Result<(), CallError> {
         match unsupported.iter().find(|name| self.get(name).is_some()) {
             Some(name) => {
@@ -90,8 +89,8 @@ impl<'a> Request<'a> {
 
     /// The values of a repeated query parameter that are not empty.
     pub fn get_all(&self, name: &'static str) -> impl Iterator<Item = &str> {
-        let is_meant = move |(key, value): &(&str, &str)| *key == name && !value.is_empty();
-        self.query.iter().filter(is_meant).map(|(_, value)| value)
+        let is_match = move |(key, value): &(&str, &str)| *key == name && !value.is_empty();
+        self.query.iter().filter(is_match).map(|(_, value)| value)
     }
 
     /// False if the client identifies itself as another program. Dapr has Go's default user agent.
@@ -131,7 +130,7 @@ impl<'a> Request<'a> {
         is_open
     }
 
-    /// Identifies the user, once the node has started. `waits`: whether to wait for that.
+    /// Identifies the user, once the node has started. `links`: whether to wait for that.
     pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
         while self.api.info.readiness.get() == State::Starting {
             if !waits || !self.backoff().await {

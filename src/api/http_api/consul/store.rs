@@ -137,8 +137,8 @@ fn has_check(cluster: &Cluster, registration: &Registration) -> bool {
         && *cluster.checker == registration.checker
 }
 
-/// The cluster for a registration's check. Its name follows from the check, so that concurrent
-/// registrations on different nodes do not overwrite each other's.
+/// The cluster for a registration's check. Its name is derived from the check, so that concurrent
+/// registrations on different nodes do not overwrite each other's check.
 fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
     let Registration { check_port, checker, .. } = registration;
     let digest = instance::digest(format!("{check_port} {checker}").as_bytes());
@@ -169,22 +169,22 @@ pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError
     let (any_service, owner) = (request.service_key("any")?, instance::owner(request.user()));
     catch_up(api).await?;
     let services = instance::services(api).await;
-    let mut found = Vec::new();
+    let mut candidates = Vec::new();
     for entry in services.iter().filter(|entry| entry.key.namespace() == any_service.namespace()) {
         let hosts = entry.instances.iter().map(|it| &it.host);
         let hosts = hosts.filter(|host| instance::has_value(host, ID_KEY, id));
         let hosts = hosts.filter(|host| instance::has_value(host, OWNER_KEY, &owner));
-        found.extend(hosts.map(|host| (&entry.key, host)));
+        candidates.extend(hosts.map(|host| (&entry.key, host)));
     }
-    if found.is_empty() {
+    if candidates.is_empty() {
         let text = "unknown service ID: this user has no such registration in this namespace";
         return Err(CallError::new(ErrorKind::NotFound, Code::InstanceNotFound, text));
     }
     // In Consul an ID is unique only within a host's agent.
-    if found.len() > 1 {
-        found.retain(|(_, host)| host.ip().parse::<IpAddr>() == Ok(request.source));
+    if candidates.len() > 1 {
+        candidates.retain(|(_, host)| host.ip().parse::<IpAddr>() == Ok(request.source));
     }
-    let [(service, host)] = found[..] else {
+    let [(service, host)] = candidates[..] else {
         let text = "ambiguous service ID: several instances have it; send the request from the \
                     instance's address, or register unique IDs";
         return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));

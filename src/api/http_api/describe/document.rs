@@ -7,7 +7,6 @@ use crate::http_api::route::{Action, Label, REST, Route, Scope, Verb, Version};
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
 
-/// The document for a server with this context path.
 pub fn document(rows: &[Route], context_path: &str) -> Value {
     let mut paths = Map::new();
     for row in rows {
@@ -51,12 +50,12 @@ fn methods(verb: Verb) -> Vec<Method> {
 fn tag(path: &str) -> String {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let is_versioned = |part: &&&str| part.starts_with('v') && part.len() == 2;
-    let deep = match parts.first().filter(is_versioned) {
+    let depth = match parts.first().filter(is_versioned) {
         Some(&"v3") if parts.get(1).is_some_and(|part| *part != "auth") => 3,
         Some(_) => 2,
         None => 1,
     };
-    parts[..deep.min(parts.len())].join("/")
+    parts[..depth.min(parts.len())].join("/")
 }
 
 fn tags(rows: &[Route]) -> Value {

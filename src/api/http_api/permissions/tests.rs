@@ -5,23 +5,23 @@ use super::*;
 /// With authentication on everywhere, only these routes require nothing.
 #[test]
 fn only_listed_routes_are_public() {
-    let mut free: Vec<&str> = ROWS
+    let mut public: Vec<&str> = ROWS
         .iter()
-        .filter(|row| need(row, &Method::POST) == RequiredAuth::Nothing)
+        .filter(|row| required_auth(row, &Method::POST) == RequiredAuth::Nothing)
         .map(|row| row.path)
         .collect();
-    free.sort_unstable();
-    free.dedup();
+    public.sort_unstable();
+    public.dedup();
     let allowed = |path: &str| {
         let parts = ["health", "state", "metrics", "login", "admin", "serverlist", "prometheus"];
         let more =
             ["/readiness", "/announcement", "/guide", "/openapi.json", "/{product}", "/callback"];
         path == "/actuator" || parts.iter().chain(&more).any(|part| path.contains(part))
     };
-    assert!(free.iter().all(|path| allowed(path)), "{free:?}");
-    assert!(free.len() > 10, "{free:?}");
+    assert!(public.iter().all(|path| allowed(path)), "{public:?}");
+    assert!(public.len() > 10, "{public:?}");
     for path in ["/v1/auth/users", "/v1/ns/instance/list", "/v1/cs/configs", "/v1/cs/capacity"] {
-        assert!(!free.contains(&path), "{path}");
+        assert!(!public.contains(&path), "{path}");
     }
 }
 
@@ -29,7 +29,7 @@ fn only_listed_routes_are_public() {
 fn user_management_requires_an_administrator() {
     for row in ROWS.iter().filter(|row| row.path.contains("/auth")) {
         for method in [Method::GET, Method::POST, Method::DELETE, Method::PATCH] {
-            match need(row, &method) {
+            match required_auth(row, &method) {
                 RequiredAuth::Permission(Scope::Admin, _) => {
                     let Target::Named(name) = row.target else { panic!("{row:?}") };
                     assert!(Resource::Named(name).is_for_administrators(), "{}", row.path);
@@ -48,8 +48,9 @@ fn user_management_requires_an_administrator() {
 /// Each protected route has a resource of its own module.
 #[test]
 fn targets_belong_to_the_module_of_the_path() {
-    for row in
-        ROWS.iter().filter(|row| matches!(need(row, &Method::POST), RequiredAuth::Permission(..)))
+    for row in ROWS
+        .iter()
+        .filter(|row| matches!(required_auth(row, &Method::POST), RequiredAuth::Permission(..)))
     {
         let parts: &[&str] = match row.target {
             Target::Path | Target::Named(_) => continue,

@@ -11,36 +11,36 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::Login)
         .format(Format::Json)
         .takes(&["username! &password!"])
-        .legacy(Post, "/v1/auth/login", Open, FREE)
-        .legacy(Post, "/v1/auth/users/login", Open, FREE)
-        .route(Post, "/v3/auth/user/login", FREE),
+        .legacy(Post, "/v1/auth/login", Open, NO_PERMISSION)
+        .legacy(Post, "/v1/auth/users/login", Open, NO_PERMISSION)
+        .route(Post, "/v3/auth/user/login", NO_PERMISSION),
     // Nacos has the next two under /v1 only, and the second is registered with providers as the
     // redirect URI.
     handler!(|api, _| single_sign_on::begin(api, provider(api)?).await)
         .public()
         .effect(Effect::Login)
         .format(Format::Json)
-        .route(Get, "/v1/auth/oidc/login", FREE),
+        .route(Get, "/v1/auth/oidc/login", NO_PERMISSION),
     handler!(|api, input| provider(api).and_then(|_| single_sign_on::callback(input)))
         .public()
         .effect(Effect::Login)
         .format(Format::Json)
         .takes(&["code state error"])
-        .route(Get, "/v1/auth/oidc/callback", FREE),
+        .route(Get, "/v1/auth/oidc/callback", NO_PERMISSION),
     handler!(|api, input| single_sign_on::finish(api, provider(api)?, input).await)
         .public()
         .effect(Effect::Login)
         .format(Format::Json)
         .takes(&["&code! &state!"])
-        .route(Post, "/v3/auth/oidc/login", FREE),
+        .route(Post, "/v3/auth/oidc/login", NO_PERMISSION),
     handler!(identity::first_administrator)
         .on("console/users")
         .public()
         .effect(Effect::Durable)
         .takes(&["&password token"])
-        .legacy(Post, "/v1/auth/admin", Console, FREE)
-        .legacy(Post, "/v1/auth/users/admin", Console, FREE)
-        .route(Post, "/v3/auth/user/admin", FREE),
+        .legacy(Post, "/v1/auth/admin", Console, NO_PERMISSION)
+        .legacy(Post, "/v1/auth/users/admin", Console, NO_PERMISSION)
+        .route(Post, "/v3/auth/user/admin", NO_PERMISSION),
     // One route for all methods; each method uses some of the parameters.
     handler!(identity::users)
         .on("console/users")

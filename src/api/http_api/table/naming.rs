@@ -11,271 +11,272 @@ const ADDRESS: &str = "serviceName! ip! port!:i namespaceId groupName clusterNam
 const INSTANCE: &str = "weight:n healthy:b enabled:b ephemeral:b metadata";
 const METADATA: &str = "metadata! consistencyType instances";
 
-pub static OPERATIONS: &[Operation] =
-    &[
-        naming!(instance::register)
-            .point(Point::NamingInstanceRegister)
-            .histogram(HttpRequest::Register)
-            .effect(Effect::MaybeDurable)
-            .v1_format(Format::Text)
-            .takes(&[ADDRESS, INSTANCE])
-            .legacy(Post, "/v1/ns/instance", Open, WRITE)
-            .legacy(Post, "/v2/ns/instance", Admin, WRITE)
-            .route(Post, "/v3/admin/ns/instance", WRITE_ADMIN),
-        // Registers, or sends a heartbeat without instance data.
-        naming!(instance::client)
-            .point(Point::NamingInstanceRegister)
-            .histogram(HttpRequest::Register)
-            .effect(Effect::MaybeDurable)
-            .takes(&[ADDRESS, "weight:n healthy:b enabled:b metadata heartBeat:b"])
-            .route(Post, "/v3/client/ns/instance", WRITE),
-        naming!(instance::deregister)
-            .point(Point::NamingInstanceDeregister)
-            .histogram(HttpRequest::Deregister)
-            .effect(Effect::MaybeDurable)
-            .v1_format(Format::Text)
-            .takes(&[ADDRESS, "ephemeral:b"])
-            .legacy(Delete, "/v1/ns/instance", Open, WRITE)
-            .legacy(Delete, "/v2/ns/instance", Admin, WRITE)
-            .route(Delete, "/v3/client/ns/instance", WRITE)
-            .route(Delete, "/v3/admin/ns/instance", WRITE_ADMIN),
-        naming!(instance::update)
-            .point(Point::NamingInstanceUpdate)
-            .v1_format(Format::Text)
-            .takes(&[ADDRESS, INSTANCE])
-            .legacy(Put, "/v1/ns/instance", Admin, WRITE)
-            .legacy(Put, "/v2/ns/instance", Admin, WRITE)
-            .route(Put, "/v3/admin/ns/instance", WRITE_ADMIN)
-            .route(Put, "/v3/console/ns/instance", WRITE_CONSOLE),
-        naming!(instance::patch)
-            .point(Point::NamingInstanceUpdate)
-            .v1_format(Format::Text)
-            .takes(&[ADDRESS, "weight:n enabled:b metadata"])
-            .legacy(Patch, "/v1/ns/instance", Admin, WRITE)
-            .legacy(Patch, "/v2/ns/instance", Admin, WRITE),
-        naming!(instance::partial)
-            .point(Point::NamingInstanceUpdate)
-            .takes(&[ADDRESS, INSTANCE])
-            .route(Put, "/v3/admin/ns/instance/partial", WRITE_ADMIN),
-        naming!(instance::detail)
-            .point(Point::NamingInstanceQuery)
-            .takes(&[ADDRESS])
-            .legacy(Get, "/v1/ns/instance", Admin, READ)
-            .legacy(Get, "/v2/ns/instance", Admin, READ)
-            .route(Get, "/v3/admin/ns/instance", WRITE_ADMIN),
-        Operation::inline(Inline::InstanceList)
-            .naming()
-            .point(Point::NamingServiceSubscribe)
-            .histogram(HttpRequest::InstanceList)
-            .takes(&[SERVICE, "1/clusters 2/clusterName healthyOnly:b 1/clientIP 1/udpPort:i"])
-            .legacy(Get, "/v1/ns/instance/list", Open, READ)
-            .legacy(Get, "/v2/ns/instance/list", Admin, READ),
-        Operation::inline(Inline::HostList)
-            .naming()
-            .point(Point::NamingServiceSubscribe)
-            .histogram(HttpRequest::InstanceList)
-            .takes(&[SERVICE, "clusterName"])
-            .route(Get, "/v3/client/ns/instance/list", READ),
-        naming!(instance::all_hosts)
-            .point(Point::NamingServiceSubscribe)
-            .takes(&[SERVICE, "clusterName healthyOnly:b"])
-            .route(Get, "/v3/admin/ns/instance/list", READ_ADMIN),
-        Operation::inline(Inline::Heartbeat)
-            .naming()
-            .point(Point::HttpHealthCheck)
-            .histogram(HttpRequest::Heartbeat)
-            .effect(Effect::Heartbeat)
-            .format(Format::Json)
-            .takes(&[SERVICE, "beat ip port:i clusterName"])
-            .legacy(Put, "/v1/ns/instance/beat", Open, WRITE)
-            .legacy(Put, "/v2/ns/instance/beat", Admin, WRITE),
-        naming!(client::statuses)
-            .exceeds_target()
-            .takes(&["key!"])
-            .legacy(Any, "/v1/ns/instance/statuses", Admin, FREE)
-            .legacy(Any, "/v2/ns/instance/statuses/{key}", Admin, FREE),
-        naming!(|api, input| provenance::read(api, input)).takes(&[SERVICE, "ip port:i"]).route(
-            Get,
-            "/v3/admin/ns/instance/provenance",
-            READ_ADMIN,
-        ),
-        naming!(|api, input| instance::change_many(api, input, EditMode::Merge).await)
-            .point(Point::NamingInstanceMetadataUpdate)
-            .takes(&[SERVICE, METADATA])
-            .legacy(Put, "/v1/ns/instance/metadata/batch", Admin, WRITE)
-            .legacy(Put, "/v2/ns/instance/metadata/batch", Admin, WRITE)
-            .route(Put, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
-        naming!(|api, input| instance::change_many(api, input, EditMode::RemoveKeys).await)
-            .point(Point::NamingInstanceMetadataUpdate)
-            .takes(&[SERVICE, METADATA])
-            .legacy(Delete, "/v1/ns/instance/metadata/batch", Admin, WRITE)
-            .legacy(Delete, "/v2/ns/instance/metadata/batch", Admin, WRITE)
-            .route(Delete, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
-        naming!(instance::health)
-            .v1_format(Format::Text)
-            .takes(&[ADDRESS, "healthy!:b"])
-            .legacy(Put, "/v1/ns/health", Admin, WRITE)
-            .legacy(Put, "/v1/ns/health/instance", Admin, WRITE)
-            .legacy(Put, "/v2/ns/health", Admin, WRITE)
-            .legacy(Put, "/v2/ns/health/instance", Admin, WRITE)
-            .route(Put, "/v3/admin/ns/health/instance", WRITE_ADMIN),
-        naming!(|_, input| service::checkers(input))
-            .legacy(Get, "/v1/ns/health/checkers", Admin, FREE)
-            .route(Get, "/v3/admin/ns/health/checkers", WRITE_ADMIN),
-        naming!(service::cluster)
-            .v1_format(Format::Text)
-            .takes(&[
-                SERVICE,
-                "clusterName! checkPort!:i useInstancePort4Check!:b",
-                "healthChecker! metadata",
-            ])
-            .legacy(Put, "/v1/ns/cluster", Console, WRITE)
-            .route(Put, "/v3/admin/ns/cluster", WRITE_ADMIN)
-            .route(Put, "/v3/console/ns/service/cluster", WRITE_CONSOLE),
-        naming!(service::create)
-            .point(Point::NamingServiceRegister)
-            .v1_format(Format::Text)
-            .takes(&[SERVICE, "protectThreshold:n metadata selector ephemeral:b"])
-            .legacy(Post, "/v1/ns/service", Admin, WRITE)
-            .legacy(Post, "/v2/ns/service", Admin, WRITE)
-            .route(Post, "/v3/admin/ns/service", WRITE_ADMIN)
-            .route(Post, "/v3/console/ns/service", WRITE_CONSOLE),
-        naming!(service::update)
-            .point(Point::NamingServiceUpdate)
-            .v1_format(Format::Text)
-            .takes(&[
-                SERVICE,
-                "1/protectThreshold!:n protectThreshold:n metadata selector 23/ephemeral:b",
-            ])
-            .legacy(Put, "/v1/ns/service", Admin, WRITE)
-            .legacy(Put, "/v2/ns/service", Admin, WRITE)
-            .route(Put, "/v3/admin/ns/service", WRITE_ADMIN)
-            .route(Put, "/v3/console/ns/service", WRITE_CONSOLE),
-        naming!(service::delete)
-            .point(Point::NamingServiceDeregister)
-            .v1_format(Format::Text)
-            .takes(&[SERVICE])
-            .legacy(Delete, "/v1/ns/service", Admin, WRITE)
-            .legacy(Delete, "/v2/ns/service", Admin, WRITE)
-            .route(Delete, "/v3/admin/ns/service", WRITE_ADMIN)
-            .route(Delete, "/v3/console/ns/service", WRITE_CONSOLE),
-        naming!(service::detail)
-            .point(Point::NamingServiceQuery)
-            .takes(&[SERVICE, "3/withInstances:b"])
-            .legacy(Get, "/v1/ns/service", Admin, READ)
-            .legacy(Get, "/v2/ns/service", Admin, READ)
-            .route(Get, "/v3/admin/ns/service", READ_ADMIN)
-            .route(Get, "/v3/console/ns/service", READ_CONSOLE),
-        naming!(service::list)
-            .target(Target::ServicesOfGroup)
-            .point(Point::NamingServiceListQuery)
-            .takes(&["1/pageNo!:i 1/pageSize!:i", PAGES, "namespaceId groupName selector"])
-            .legacy(Get, "/v1/ns/service/list", Open, READ)
-            .legacy(Get, "/v2/ns/service/list", Admin, READ),
-        naming!(client::names).exceeds_target().takes(&["namespaceId expr"]).legacy(
-            Any,
-            "/v1/ns/service/names",
-            Admin,
-            READ,
-        ),
-        naming!(client::subscribers)
-            .exceeds_target()
-            .takes(&[SERVICE, PAGES, "aggregation:b"])
-            .legacy(Get, "/v1/ns/service/subscribers", Admin, READ)
-            .route(Get, "/v3/admin/ns/service/subscribers", READ_ADMIN)
-            .route(Get, "/v3/console/ns/service/subscribers", READ_CONSOLE),
-        naming!(delivery::service_delivery).takes(&[SERVICE]).route(
-            Get,
-            "/v3/console/ns/service/delivery",
-            READ_CONSOLE,
-        ),
-        naming!(|_, input| service::selector_types(input))
-            .v1_format(Format::RestResult)
-            .legacy(Get, "/v1/ns/service/selector/types", Admin, FREE)
-            .route(Get, "/v3/admin/ns/service/selector/types", READ_ADMIN),
-        naming!(|_, input| service::selector_types(input)).authenticated().route(
-            Get,
-            "/v3/console/ns/service/selector/types",
-            READ_CONSOLE,
-        ),
-        naming!(catalog::services)
-            .target(Target::ServicesOfNamespace)
-            .takes(&[
-                "namespaceId serviceNameParam groupNameParam withInstances:b",
-                PAGES,
-                "3/ignoreEmptyService:b 1/hasIpCount:b hasUnhealthy:b ignoreCase:b",
-            ])
-            .legacy(Get, "/v1/ns/catalog/services", Console, READ)
-            .route(Get, "/v3/admin/ns/service/list", READ_ADMIN)
-            .route(Get, "/v3/console/ns/service/list", READ_CONSOLE),
-        naming!(catalog::service).takes(&[SERVICE]).legacy(
-            Get,
-            "/v1/ns/catalog/service",
-            Console,
-            READ,
-        ),
-        naming!(catalog::instances)
-            .target(Target::GroupedService)
-            .takes(&[SERVICE, "1/clusterName! clusterName", REQUIRED_PAGES, "healthyOnly:b"])
-            .legacy(Any, "/v1/ns/catalog/instances", Console, READ)
-            .legacy(Any, "/v2/ns/catalog/instances", Console, READ),
-        naming!(catalog::instance_page)
-            .takes(&[SERVICE, "clusterName healthyOnly:b", PAGES])
-            .route(Any, "/v3/console/ns/instance/list", READ_CONSOLE),
-        // Nacos 1.x only, for nacos-coredns-plugin.
-        naming!(domains::names).takes(&["namespaceId"]).legacy(
-            Get,
-            "/v1/ns/api/allDomNames",
-            Open,
-            FREE,
-        ),
-        naming!(domains::instances)
-            .target(Target::Domain)
-            .point(Point::NamingServiceSubscribe)
-            .takes(&["dom! namespaceId clusters healthyOnly:b"])
-            .legacy(Get, "/v1/ns/api/srvIPXT", Open, READ),
-        naming!(|api, input| targets::list(api, TargetScope::All, input).await)
-            .enabled_if(|facts| facts.discovery)
-            .exceeds_target()
-            .route(Get, "/prometheus", FREE),
-        naming!(|api, input| targets::list(api, TargetScope::Namespace, input).await)
-            .enabled_if(|facts| facts.discovery)
-            .exceeds_target()
-            .route(Get, "/prometheus/namespaceId/{namespaceId}", FREE),
-        naming!(|api, input| targets::list(api, TargetScope::Service, input).await)
-            .enabled_if(|facts| facts.discovery)
-            .exceeds_target()
-            .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", FREE),
-        naming!(|api, _| node::naming_health(&api.info)).public().legacy(
-            Any,
-            "/v1/ns/health/server",
-            Admin,
-            FREE,
-        ),
-        naming!(node::naming_metrics)
-            .public()
-            .takes(&["onlyStatus:b"])
-            .legacy(Get, "/v1/ns/operator/metrics", Open, FREE)
-            .legacy(Get, "/v1/ns/ops/metrics", Open, FREE)
-            .legacy(Get, "/v2/ns/operator/metrics", Admin, FREE)
-            .legacy(Get, "/v2/ns/ops/metrics", Admin, FREE)
-            .route(Get, "/v3/admin/ns/ops/metrics", READ_ADMIN),
-        naming!(|api, input| operator::switches(api, input))
-            .on("naming/switches")
-            .legacy(Get, "/v1/ns/operator/switches", Admin, FREE)
-            .legacy(Get, "/v1/ns/ops/switches", Admin, FREE)
-            .legacy(Get, "/v2/ns/operator/switches", Admin, FREE)
-            .legacy(Get, "/v2/ns/ops/switches", Admin, FREE)
-            .route(Get, "/v3/admin/ns/ops/switches", READ_ADMIN)
-            .with_resource("/v3/admin/ns/ops"),
-        naming!(operator::set_switch)
-            .on("naming/switches")
-            .v1_format(Format::Text)
-            .takes(&["entry! value! debug:b"])
-            .legacy(Put, "/v1/ns/operator/switches", Admin, WRITE)
-            .legacy(Put, "/v1/ns/ops/switches", Admin, WRITE)
-            .legacy(Put, "/v2/ns/operator/switches", Admin, WRITE)
-            .legacy(Put, "/v2/ns/ops/switches", Admin, WRITE)
-            .route(Put, "/v3/admin/ns/ops/switches", WRITE_ADMIN)
-            .with_resource("/v3/admin/ns/ops"),
-    ];
+pub static OPERATIONS: &[Operation] = &[
+    naming!(instance::register)
+        .point(Point::NamingInstanceRegister)
+        .histogram(HttpRequest::Register)
+        .effect(Effect::MaybeDurable)
+        .v1_format(Format::Text)
+        .takes(&[ADDRESS, INSTANCE])
+        .legacy(Post, "/v1/ns/instance", Open, WRITE)
+        .legacy(Post, "/v2/ns/instance", Admin, WRITE)
+        .route(Post, "/v3/admin/ns/instance", WRITE_ADMIN),
+    // Registers, or sends a heartbeat without instance data.
+    naming!(instance::client_register)
+        .point(Point::NamingInstanceRegister)
+        .histogram(HttpRequest::Register)
+        .effect(Effect::MaybeDurable)
+        .takes(&[ADDRESS, "weight:n healthy:b enabled:b metadata heartBeat:b"])
+        .route(Post, "/v3/client/ns/instance", WRITE),
+    naming!(instance::deregister)
+        .point(Point::NamingInstanceDeregister)
+        .histogram(HttpRequest::Deregister)
+        .effect(Effect::MaybeDurable)
+        .v1_format(Format::Text)
+        .takes(&[ADDRESS, "ephemeral:b"])
+        .legacy(Delete, "/v1/ns/instance", Open, WRITE)
+        .legacy(Delete, "/v2/ns/instance", Admin, WRITE)
+        .route(Delete, "/v3/client/ns/instance", WRITE)
+        .route(Delete, "/v3/admin/ns/instance", WRITE_ADMIN),
+    naming!(instance::update)
+        .point(Point::NamingInstanceUpdate)
+        .v1_format(Format::Text)
+        .takes(&[ADDRESS, INSTANCE])
+        .legacy(Put, "/v1/ns/instance", Admin, WRITE)
+        .legacy(Put, "/v2/ns/instance", Admin, WRITE)
+        .route(Put, "/v3/admin/ns/instance", WRITE_ADMIN)
+        .route(Put, "/v3/console/ns/instance", WRITE_CONSOLE),
+    naming!(instance::patch)
+        .point(Point::NamingInstanceUpdate)
+        .v1_format(Format::Text)
+        .takes(&[ADDRESS, "weight:n enabled:b metadata"])
+        .legacy(Patch, "/v1/ns/instance", Admin, WRITE)
+        .legacy(Patch, "/v2/ns/instance", Admin, WRITE),
+    naming!(instance::partial)
+        .point(Point::NamingInstanceUpdate)
+        .takes(&[ADDRESS, INSTANCE])
+        .route(Put, "/v3/admin/ns/instance/partial", WRITE_ADMIN),
+    naming!(instance::detail)
+        .point(Point::NamingInstanceQuery)
+        .takes(&[ADDRESS])
+        .legacy(Get, "/v1/ns/instance", Admin, READ)
+        .legacy(Get, "/v2/ns/instance", Admin, READ)
+        .route(Get, "/v3/admin/ns/instance", WRITE_ADMIN),
+    Operation::inline(Inline::InstanceList)
+        .naming()
+        .point(Point::NamingServiceSubscribe)
+        .histogram(HttpRequest::InstanceList)
+        .takes(&[SERVICE, "1/clusters 2/clusterName healthyOnly:b 1/clientIP 1/udpPort:i"])
+        .legacy(Get, "/v1/ns/instance/list", Open, READ)
+        .legacy(Get, "/v2/ns/instance/list", Admin, READ),
+    Operation::inline(Inline::HostList)
+        .naming()
+        .point(Point::NamingServiceSubscribe)
+        .histogram(HttpRequest::InstanceList)
+        .takes(&[SERVICE, "clusterName"])
+        .route(Get, "/v3/client/ns/instance/list", READ),
+    naming!(instance::all_hosts)
+        .point(Point::NamingServiceSubscribe)
+        .takes(&[SERVICE, "clusterName healthyOnly:b"])
+        .route(Get, "/v3/admin/ns/instance/list", READ_ADMIN),
+    Operation::inline(Inline::Heartbeat)
+        .naming()
+        .point(Point::HttpHealthCheck)
+        .histogram(HttpRequest::Heartbeat)
+        .effect(Effect::Heartbeat)
+        .format(Format::Json)
+        .takes(&[SERVICE, "beat ip port:i clusterName"])
+        .legacy(Put, "/v1/ns/instance/beat", Open, WRITE)
+        .legacy(Put, "/v2/ns/instance/beat", Admin, WRITE),
+    naming!(client::statuses)
+        .exceeds_target()
+        .takes(&["key!"])
+        .legacy(Any, "/v1/ns/instance/statuses", Admin, NO_PERMISSION)
+        .legacy(Any, "/v2/ns/instance/statuses/{key}", Admin, NO_PERMISSION),
+    naming!(|api, input| provenance::read(api, input)).takes(&[SERVICE, "ip port:i"]).route(
+        Get,
+        "/v3/admin/ns/instance/provenance",
+        READ_ADMIN,
+    ),
+    naming!(|api, input| instance::edit_metadata(api, input, EditMode::Merge).await)
+        .point(Point::NamingInstanceMetadataUpdate)
+        .takes(&[SERVICE, METADATA])
+        .legacy(Put, "/v1/ns/instance/metadata/batch", Admin, WRITE)
+        .legacy(Put, "/v2/ns/instance/metadata/batch", Admin, WRITE)
+        .route(Put, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
+    naming!(|api, input| instance::edit_metadata(api, input, EditMode::RemoveKeys).await)
+        .point(Point::NamingInstanceMetadataUpdate)
+        .takes(&[SERVICE, METADATA])
+        .legacy(Delete, "/v1/ns/instance/metadata/batch", Admin, WRITE)
+        .legacy(Delete, "/v2/ns/instance/metadata/batch", Admin, WRITE)
+        .route(Delete, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
+    naming!(instance::health)
+        .v1_format(Format::Text)
+        .takes(&[ADDRESS, "healthy!:b"])
+        .legacy(Put, "/v1/ns/health", Admin, WRITE)
+        .legacy(Put, "/v1/ns/health/instance", Admin, WRITE)
+        .legacy(Put, "/v2/ns/health", Admin, WRITE)
+        .legacy(Put, "/v2/ns/health/instance", Admin, WRITE)
+        .route(Put, "/v3/admin/ns/health/instance", WRITE_ADMIN),
+    naming!(|_, input| service::checkers(input))
+        .legacy(Get, "/v1/ns/health/checkers", Admin, NO_PERMISSION)
+        .route(Get, "/v3/admin/ns/health/checkers", WRITE_ADMIN),
+    naming!(service::cluster)
+        .v1_format(Format::Text)
+        .takes(&[
+            SERVICE,
+            "clusterName! checkPort!:i useInstancePort4Check!:b",
+            "healthChecker! metadata",
+        ])
+        .legacy(Put, "/v1/ns/cluster", Console, WRITE)
+        .route(Put, "/v3/admin/ns/cluster", WRITE_ADMIN)
+        .route(Put, "/v3/console/ns/service/cluster", WRITE_CONSOLE),
+    naming!(service::create)
+        .point(Point::NamingServiceRegister)
+        .v1_format(Format::Text)
+        .takes(&[SERVICE, "protectThreshold:n metadata selector ephemeral:b"])
+        .legacy(Post, "/v1/ns/service", Admin, WRITE)
+        .legacy(Post, "/v2/ns/service", Admin, WRITE)
+        .route(Post, "/v3/admin/ns/service", WRITE_ADMIN)
+        .route(Post, "/v3/console/ns/service", WRITE_CONSOLE),
+    naming!(service::update)
+        .point(Point::NamingServiceUpdate)
+        .v1_format(Format::Text)
+        .takes(&[
+            SERVICE,
+            "1/protectThreshold!:n protectThreshold:n metadata selector 23/ephemeral:b",
+        ])
+        .legacy(Put, "/v1/ns/service", Admin, WRITE)
+        .legacy(Put, "/v2/ns/service", Admin, WRITE)
+        .route(Put, "/v3/admin/ns/service", WRITE_ADMIN)
+        .route(Put, "/v3/console/ns/service", WRITE_CONSOLE),
+    naming!(service::delete)
+        .point(Point::NamingServiceDeregister)
+        .v1_format(Format::Text)
+        .takes(&[SERVICE])
+        .legacy(Delete, "/v1/ns/service", Admin, WRITE)
+        .legacy(Delete, "/v2/ns/service", Admin, WRITE)
+        .route(Delete, "/v3/admin/ns/service", WRITE_ADMIN)
+        .route(Delete, "/v3/console/ns/service", WRITE_CONSOLE),
+    naming!(service::detail)
+        .point(Point::NamingServiceQuery)
+        .takes(&[SERVICE, "3/withInstances:b"])
+        .legacy(Get, "/v1/ns/service", Admin, READ)
+        .legacy(Get, "/v2/ns/service", Admin, READ)
+        .route(Get, "/v3/admin/ns/service", READ_ADMIN)
+        .route(Get, "/v3/console/ns/service", READ_CONSOLE),
+    naming!(service::list)
+        .target(Target::ServicesOfGroup)
+        .point(Point::NamingServiceListQuery)
+        .takes(&["1/pageNo!:i 1/pageSize!:i", PAGES, "namespaceId groupName selector"])
+        .legacy(Get, "/v1/ns/service/list", Open, READ)
+        .legacy(Get, "/v2/ns/service/list", Admin, READ),
+    naming!(client::names).exceeds_target().takes(&["namespaceId expr"]).legacy(
+        Any,
+        "/v1/ns/service/names",
+        Admin,
+        READ,
+    ),
+    naming!(client::subscribers)
+        .exceeds_target()
+        .takes(&[SERVICE, PAGES, "aggregation:b"])
+        .legacy(Get, "/v1/ns/service/subscribers", Admin, READ)
+        .route(Get, "/v3/admin/ns/service/subscribers", READ_ADMIN)
+        .route(Get, "/v3/console/ns/service/subscribers", READ_CONSOLE),
+    naming!(delivery::service_delivery).takes(&[SERVICE]).route(
+        Get,
+        "/v3/console/ns/service/delivery",
+        READ_CONSOLE,
+    ),
+    naming!(|_, input| service::selector_types(input))
+        .v1_format(Format::RestResult)
+        .legacy(Get, "/v1/ns/service/selector/types", Admin, NO_PERMISSION)
+        .route(Get, "/v3/admin/ns/service/selector/types", READ_ADMIN),
+    naming!(|_, input| service::selector_types(input)).authenticated().route(
+        Get,
+        "/v3/console/ns/service/selector/types",
+        READ_CONSOLE,
+    ),
+    naming!(catalog::services)
+        .target(Target::ServicesOfNamespace)
+        .takes(&[
+            "namespaceId serviceNameParam groupNameParam withInstances:b",
+            PAGES,
+            "3/ignoreEmptyService:b 1/hasIpCount:b hasUnhealthy:b ignoreCase:b",
+        ])
+        .legacy(Get, "/v1/ns/catalog/services", Console, READ)
+        .route(Get, "/v3/admin/ns/service/list", READ_ADMIN)
+        .route(Get, "/v3/console/ns/service/list", READ_CONSOLE),
+    naming!(catalog::service).takes(&[SERVICE]).legacy(
+        Get,
+        "/v1/ns/catalog/service",
+        Console,
+        READ,
+    ),
+    naming!(catalog::instances)
+        .target(Target::GroupedService)
+        .takes(&[SERVICE, "1/clusterName! clusterName", REQUIRED_PAGES, "healthyOnly:b"])
+        .legacy(Any, "/v1/ns/catalog/instances", Console, READ)
+        .legacy(Any, "/v2/ns/catalog/instances", Console, READ),
+    naming!(catalog::instance_page).takes(&[SERVICE, "clusterName healthyOnly:b", PAGES]).route(
+        Any,
+        "/v3/console/ns/instance/list",
+        READ_CONSOLE,
+    ),
+    // Nacos 1.x only, for nacos-coredns-plugin.
+    naming!(domains::names).takes(&["namespaceId"]).legacy(
+        Get,
+        "/v1/ns/api/allDomNames",
+        Open,
+        NO_PERMISSION,
+    ),
+    naming!(domains::instances)
+        .target(Target::Domain)
+        .point(Point::NamingServiceSubscribe)
+        .takes(&["dom! namespaceId clusters healthyOnly:b"])
+        .legacy(Get, "/v1/ns/api/srvIPXT", Open, READ),
+    naming!(|api, input| targets::list(api, TargetScope::All, input).await)
+        .enabled_if(|facts| facts.discovery)
+        .exceeds_target()
+        .route(Get, "/prometheus", NO_PERMISSION),
+    naming!(|api, input| targets::list(api, TargetScope::Namespace, input).await)
+        .enabled_if(|facts| facts.discovery)
+        .exceeds_target()
+        .route(Get, "/prometheus/namespaceId/{namespaceId}", NO_PERMISSION),
+    naming!(|api, input| targets::list(api, TargetScope::Service, input).await)
+        .enabled_if(|facts| facts.discovery)
+        .exceeds_target()
+        .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", NO_PERMISSION),
+    naming!(|api, _| node::naming_health(&api.info)).public().legacy(
+        Any,
+        "/v1/ns/health/server",
+        Admin,
+        NO_PERMISSION,
+    ),
+    naming!(node::naming_metrics)
+        .public()
+        .takes(&["onlyStatus:b"])
+        .legacy(Get, "/v1/ns/operator/metrics", Open, NO_PERMISSION)
+        .legacy(Get, "/v1/ns/ops/metrics", Open, NO_PERMISSION)
+        .legacy(Get, "/v2/ns/operator/metrics", Admin, NO_PERMISSION)
+        .legacy(Get, "/v2/ns/ops/metrics", Admin, NO_PERMISSION)
+        .route(Get, "/v3/admin/ns/ops/metrics", READ_ADMIN),
+    naming!(|api, input| operator::switches(api, input))
+        .on("naming/switches")
+        .legacy(Get, "/v1/ns/operator/switches", Admin, NO_PERMISSION)
+        .legacy(Get, "/v1/ns/ops/switches", Admin, NO_PERMISSION)
+        .legacy(Get, "/v2/ns/operator/switches", Admin, NO_PERMISSION)
+        .legacy(Get, "/v2/ns/ops/switches", Admin, NO_PERMISSION)
+        .route(Get, "/v3/admin/ns/ops/switches", READ_ADMIN)
+        .with_resource("/v3/admin/ns/ops"),
+    naming!(operator::set_switch)
+        .on("naming/switches")
+        .v1_format(Format::Text)
+        .takes(&["entry! value! debug:b"])
+        .legacy(Put, "/v1/ns/operator/switches", Admin, WRITE)
+        .legacy(Put, "/v1/ns/ops/switches", Admin, WRITE)
+        .legacy(Put, "/v2/ns/operator/switches", Admin, WRITE)
+        .legacy(Put, "/v2/ns/ops/switches", Admin, WRITE)
+        .route(Put, "/v3/admin/ns/ops/switches", WRITE_ADMIN)
+        .with_resource("/v3/admin/ns/ops"),
+];

@@ -10,93 +10,102 @@ use nacre_transport::http1::{StatusCode, reply};
 /// Never sent: the label of these routes is always off, so the response is 410.
 const NODES: &str = "this version does not support requests between nodes over HTTP";
 
-pub static OPERATIONS: &[Operation] = &[
-    handler!(|api, input| node::metrics(&api.info, input))
-        .public()
-        .essential()
-        .format(Format::Text)
-        .route(Get, "/metrics", FREE)
-        .route(Get, "/actuator/prometheus", FREE),
-    handler!(|_, input| node::actuator_links(input)).public().route(Get, "/actuator", FREE),
-    handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Actuator)).public().route(
-        Get,
-        "/actuator/health/liveness",
-        FREE,
-    ),
-    handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Actuator))
-        .public()
-        .route(Get, "/actuator/health", FREE)
-        .route(Get, "/actuator/health/readiness", FREE),
-    handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Text))
-        .public()
-        .v1_format(Format::Text)
-        .legacy(Get, "/v1/console/health/liveness", Console, FREE),
-    handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Text))
-        .public()
-        .v1_format(Format::Text)
-        .legacy(Get, "/v1/console/health/readiness", Console, FREE),
-    handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Envelope))
-        .public()
-        .legacy(Get, "/v2/console/health/liveness", Console, FREE)
-        .route(Get, "/v3/admin/core/state/liveness", FREE),
-    handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Envelope))
-        .public()
-        .legacy(Get, "/v2/console/health/readiness", Console, FREE)
-        .route(Get, "/v3/admin/core/state/readiness", FREE)
-        // Not in Nacos, but requested by nacos-maintainer-client 3.1.
-        .route(Get, "/v3/admin/core/ops/readiness", FREE),
-    handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::StrictEnvelope))
-        .public()
-        .route(Get, "/v3/console/health/liveness", FREE),
-    handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::StrictEnvelope))
-        .public()
-        .route(Get, "/v3/console/health/readiness", FREE),
-    handler!(|api, _| response::result(node::state_map(api).as_bytes())).public().route(
-        Get,
-        "/v3/admin/core/state",
-        FREE,
-    ),
-    handler!(|api, _| reply::json(StatusCode::OK, node::state_map(api)))
-        .public()
-        .format(Format::Json)
-        .legacy(Get, "/v1/console/server/state", Console, FREE)
-        .route(Get, "/v3/console/server/state", FREE),
-    handler!(|api, _| describe::openapi_response(api)).public().route(Get, "/openapi.json", FREE),
-    // Server lists are public, for clients that have no token yet.
-    handler!(address::default_list).public().v1_format(Format::Text).route(
-        Get,
-        "/serverlist",
-        FREE,
-    ),
-    handler!(address::list).public().v1_format(Format::Text).route(Any, PRODUCT_LIST, FREE),
-    handler!(address::get_nodes).v1_format(Format::Text).takes(&["product cluster"]).route(
-        Get,
-        "/v1/as/nodes",
-        FREE,
-    ),
-    handler!(address::add_nodes).v1_format(Format::Text).takes(&["product cluster ips!"]).route(
-        Post,
-        "/v1/as/nodes",
-        FREE,
-    ),
-    handler!(address::remove_nodes).v1_format(Format::Text).takes(&["product cluster ips!"]).route(
-        Delete,
-        "/v1/as/nodes",
-        FREE,
-    ),
-    Operation::unsupported(NODES)
-        .config()
-        .legacy(Get, "/v1/cs/communication/configWatchers", Inner, READ_INNER)
-        .legacy(Get, "/v1/cs/communication/watcherConfigs", Inner, READ_INNER),
-    Operation::unsupported(NODES).legacy(Post, "/v1/core/cluster/report", Inner, WRITE_INNER),
-    Operation::unsupported("the community registry API is served on nacos.ai.registry.port")
-        .route(Get, "/v0/servers", FREE)
-        .route(Get, "/v0/servers/{id}", FREE)
-        .route(Get, "/v0/servers/{id}/tools", FREE),
-    // The AI registry adds its own routes (`extension`); these match the rest.
-    Operation::unsupported("this AI route is not supported, or the AI registry is disabled")
-        .route(Any, "/v3/admin/ai/{*path}", WRITE_ADMIN)
-        .route(Any, "/v3/client/ai/{*path}", FREE)
-        .route(Any, "/v3/console/ai/{*path}", WRITE_CONSOLE)
-        .route(Any, "/v3/console/copilot/{*path}", WRITE_CONSOLE),
-];
+pub static OPERATIONS: &[Operation] =
+    &[
+        handler!(|api, input| node::metrics(&api.info, input))
+            .public()
+            .essential()
+            .format(Format::Text)
+            .route(Get, "/metrics", NO_PERMISSION)
+            .route(Get, "/actuator/prometheus", NO_PERMISSION),
+        handler!(|_, input| node::actuator_links(input)).public().route(
+            Get,
+            "/actuator",
+            NO_PERMISSION,
+        ),
+        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Actuator))
+            .public()
+            .route(Get, "/actuator/health/liveness", NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Actuator))
+            .public()
+            .route(Get, "/actuator/health", NO_PERMISSION)
+            .route(Get, "/actuator/health/readiness", NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Text))
+            .public()
+            .v1_format(Format::Text)
+            .legacy(Get, "/v1/console/health/liveness", Console, NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Text))
+            .public()
+            .v1_format(Format::Text)
+            .legacy(Get, "/v1/console/health/readiness", Console, NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Envelope))
+            .public()
+            .legacy(Get, "/v2/console/health/liveness", Console, NO_PERMISSION)
+            .route(Get, "/v3/admin/core/state/liveness", NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Envelope))
+            .public()
+            .legacy(Get, "/v2/console/health/readiness", Console, NO_PERMISSION)
+            .route(Get, "/v3/admin/core/state/readiness", NO_PERMISSION)
+            // Not in Nacos, but requested by nacos-maintainer-client 3.1.
+            .route(Get, "/v3/admin/core/ops/readiness", NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::StrictEnvelope))
+            .public()
+            .route(Get, "/v3/console/health/liveness", NO_PERMISSION),
+        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::StrictEnvelope))
+            .public()
+            .route(Get, "/v3/console/health/readiness", NO_PERMISSION),
+        handler!(|api, _| response::result(node::state_map(api).as_bytes())).public().route(
+            Get,
+            "/v3/admin/core/state",
+            NO_PERMISSION,
+        ),
+        handler!(|api, _| reply::json(StatusCode::OK, node::state_map(api)))
+            .public()
+            .format(Format::Json)
+            .legacy(Get, "/v1/console/server/state", Console, NO_PERMISSION)
+            .route(Get, "/v3/console/server/state", NO_PERMISSION),
+        handler!(|api, _| describe::openapi_response(api)).public().route(
+            Get,
+            "/openapi.json",
+            NO_PERMISSION,
+        ),
+        // Server lists are public, for clients that have no token yet.
+        handler!(address::default_list).public().v1_format(Format::Text).route(
+            Get,
+            "/serverlist",
+            NO_PERMISSION,
+        ),
+        handler!(address::list).public().v1_format(Format::Text).route(
+            Any,
+            PRODUCT_LIST,
+            NO_PERMISSION,
+        ),
+        handler!(address::get_nodes).v1_format(Format::Text).takes(&["product cluster"]).route(
+            Get,
+            "/v1/as/nodes",
+            NO_PERMISSION,
+        ),
+        handler!(address::add_nodes)
+            .v1_format(Format::Text)
+            .takes(&["product cluster ips!"])
+            .route(Post, "/v1/as/nodes", NO_PERMISSION),
+        handler!(address::remove_nodes)
+            .v1_format(Format::Text)
+            .takes(&["product cluster ips!"])
+            .route(Delete, "/v1/as/nodes", NO_PERMISSION),
+        Operation::unsupported(NODES)
+            .config()
+            .legacy(Get, "/v1/cs/communication/configWatchers", Inner, READ_INNER)
+            .legacy(Get, "/v1/cs/communication/watcherConfigs", Inner, READ_INNER),
+        Operation::unsupported(NODES).legacy(Post, "/v1/core/cluster/report", Inner, WRITE_INNER),
+        Operation::unsupported("the community registry API is served on nacos.ai.registry.port")
+            .route(Get, "/v0/servers", NO_PERMISSION)
+            .route(Get, "/v0/servers/{id}", NO_PERMISSION)
+            .route(Get, "/v0/servers/{id}/tools", NO_PERMISSION),
+        // The AI registry adds its own routes (`extension`); these match the rest.
+        Operation::unsupported("this AI route is not supported, or the AI registry is disabled")
+            .route(Any, "/v3/admin/ai/{*path}", WRITE_ADMIN)
+            .route(Any, "/v3/client/ai/{*path}", NO_PERMISSION)
+            .route(Any, "/v3/console/ai/{*path}", WRITE_CONSOLE)
+            .route(Any, "/v3/console/copilot/{*path}", WRITE_CONSOLE),
+    ];

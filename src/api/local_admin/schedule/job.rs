@@ -81,7 +81,9 @@ impl Job<'_> {
     fn check_space(&self, state_bytes: u64) -> Result<(), BackupError> {
         let Schedule { settings, data, reserve_bytes, .. } = self.schedule;
         let device = |path: &Path| {
-            fs::metadata(path).map(|found| found.dev()).map_err(FileError::at("inspect", path))
+            fs::metadata(path)
+                .map(|metadata| metadata.dev())
+                .map_err(FileError::at("inspect", path))
         };
         if device(&settings.directory)? != device(data)? {
             return Ok(());

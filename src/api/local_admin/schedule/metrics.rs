@@ -1,6 +1,8 @@
 //! The `nacre_backup_*` metrics; exported only while a schedule is configured.
 
-use nacre_node::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter, SharedGauge};
+use nacre_node::telemetry::shared_counter::{
+    GaugeFamily, MetricSource, SharedCounter, SharedGauge,
+};
 use std::time::Duration;
 
 #[derive(Debug)]

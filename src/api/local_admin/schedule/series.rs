@@ -52,7 +52,7 @@ impl Backup {
     }
 }
 
-/// A locked series.
+/// A backup series, locked for the duration of a run.
 #[derive(Debug)]
 pub struct Series {
     path: PathBuf,
@@ -86,7 +86,7 @@ impl Series {
             let Some(sequence) = sequence else { continue };
             self.sequence = self.sequence.max(sequence);
             let backup = read_complete(&entry.path())
-                .filter(|found| found.cluster == identity.cluster && found.node == identity.node)
+                .filter(|stored| stored.cluster == identity.cluster && stored.node == identity.node)
                 .map(|manifest| Backup::new(sequence, &manifest));
             self.backups.extend(backup.filter(|backup| backup.name() == name));
         }
@@ -109,7 +109,7 @@ impl Series {
         let backup = Backup::new(self.sequence.saturating_add(1), manifest);
         let target = self.path.join(backup.name());
         fs::rename(staged, &target).map_err(FileError::at("create", &target))?;
-        // The parent too: the series may be new.
+        // Also syncs the parent, because the series directory may be new.
         for directory in self.path.ancestors().take(2) {
             let synced = File::open(directory).and_then(|directory| directory.sync_all());
             synced.map_err(FileError::at("sync", directory))?;

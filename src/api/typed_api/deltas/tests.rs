@@ -113,7 +113,7 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
 }
 
 #[test]
-fn a_delta_is_encoded_once_and_the_log_holds_only_what_subscribers_need() {
+fn delta_is_encoded_once_and_unused_steps_are_dropped() {
     let (logs, filter) = (DeltaLogs::default(), Filter::all());
     let (mut fast, mut slow) = (logs.subscribe(&filter), logs.subscribe(&filter));
     let with_port = |port: u64| view(port, &[at_port(0), at_port(port as i64)], None);

@@ -40,7 +40,7 @@ fn round(
 }
 
 #[test]
-fn a_copy_is_made_kept_alive_and_removed() {
+fn copy_is_registered_renewed_and_removed() {
     let (one, records) = (instance(1), &mut Records::new());
     assert_eq!(round(records, &[&one], &[], 0), register(&one, false));
     assert_eq!(round(records, &[&one], &[full(&one)], 1), []);
@@ -103,7 +103,7 @@ fn leftover_override_is_inherited_by_the_original() {
 }
 
 #[test]
-fn an_edit_of_a_copy_stays_is_reported_and_loses_the_mark() {
+fn edited_copy_is_kept_reported_and_unmarked() {
     let (one, records) = (instance(1), &mut Records::new());
     let listed = [Instance { weight: 5.0, ..full(&one) }];
     round(records, &[&one], &[], 0);

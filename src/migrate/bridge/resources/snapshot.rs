@@ -6,14 +6,14 @@ use crate::ai_layout::{self, Layout, ResourceId, Stage};
 use crate::configs::{Config, Listing, Name, Row};
 use crate::copy_ai::copy_config;
 use crate::http::HttpError;
-use crate::side::{Side, rows};
+use crate::side::{Server, rows};
 use nacre_shards::config::class::{ConfigClass, is_internal_group};
 use nacre_shards::config::layout::PROMPT_INDEX_GROUP;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 pub struct Snapshot<'a> {
-    sides: [&'a Side; 2],
+    sides: [&'a Server; 2],
     namespace: String,
     layouts: [Layout; 2],
     /// The configs of each resource on each server, in the order of writing, without tombstones.
@@ -21,8 +21,8 @@ pub struct Snapshot<'a> {
 }
 
 impl<'a> Snapshot<'a> {
-    pub fn read(sides: [&'a Side; 2], namespace: &str, jobs: usize) -> Result<Self, HttpError> {
-        let layout = |side: &Side| {
+    pub fn read(sides: [&'a Server; 2], namespace: &str, jobs: usize) -> Result<Self, HttpError> {
+        let layout = |side: &Server| {
             let mut configs = Vec::new();
             side.each_config(namespace, Listing::WithInternal, &mut |mut rows, _| {
                 rows.retain(|row| ai_layout::is_registry_group(&row.name.group));
@@ -92,7 +92,7 @@ impl<'a> Snapshot<'a> {
     }
 
     /// Why the resource of one server cannot be copied to the other.
-    pub fn omission(&self, at: usize, id: &ResourceId) -> Option<&'static str> {
+    pub fn omission_reason(&self, at: usize, id: &ResourceId) -> Option<&'static str> {
         if self.both_store_records() || !self.layouts[at].titles.contains_key(id) {
             None
         } else if !id.starts_with("mcp.") && !id.starts_with("agent.") {
@@ -107,7 +107,11 @@ impl<'a> Snapshot<'a> {
         let configs = self.resources.get(id).map_or(&[][..], |configs| &configs[at]);
         let is_shared =
             |row: &&Row| self.both_store_records() || !is_internal_group(&row.name.group);
-        configs.iter().filter(is_shared).filter(|_| self.omission(at, id).is_none()).collect()
+        configs
+            .iter()
+            .filter(is_shared)
+            .filter(|_| self.omission_reason(at, id).is_none())
+            .collect()
     }
 
     pub fn parts(&self, id: &ResourceId) -> [Parts; 2] {

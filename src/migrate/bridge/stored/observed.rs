@@ -1,7 +1,7 @@
 //! One item as it was read from both servers, and the write that is planned for it.
 
 use super::Cause;
-use super::plan::Authority;
+use super::plan::WriteReason;
 use crate::bridge::access::{self, ItemState};
 use crate::bridge::conflicts::{self, Conflict};
 use crate::bridge::journal::{self, Digest};
@@ -9,7 +9,7 @@ use crate::bridge::lineage;
 use crate::bridge::options::{SIDE_NAMES, index};
 use crate::http::HttpError;
 use crate::item::Item;
-use crate::side::Side;
+use crate::side::Server;
 use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
 
 /// An item as read from the old and the new server.
@@ -23,19 +23,18 @@ pub struct Observed {
     /// Its valid baseline, after [`journal::with_attributes`].
     pub baseline: Option<Baseline<Digest>>,
     /// It is an instance on both servers, whose service or cluster has different settings there.
-    pub has_other_settings: bool,
+    pub settings_differ: bool,
     /// It is the address of a private MCP server, and would be public on this server.
     pub withheld_from: Option<usize>,
 }
 
-/// A planned write.
-pub struct Write {
+pub struct PlannedWrite {
     pub observed: Observed,
     pub target: Replica,
-    pub authority: Authority,
+    pub authority: WriteReason,
 }
 
-impl Write {
+impl PlannedWrite {
     pub fn is_deletion(&self) -> bool {
         self.observed.seen.version(self.target.other()).digest.is_none()
     }
@@ -56,7 +55,7 @@ impl Write {
 impl Observed {
     /// Reads an item from both servers. `baseline` is its valid baseline.
     pub fn read(
-        sides: [&Side; 2],
+        sides: [&Server; 2],
         item: &Item,
         cluster: ClusterId,
         baseline: Option<&Baseline<Digest>>,
@@ -93,7 +92,7 @@ impl Observed {
             seen,
             lineage_conflict,
             baseline,
-            has_other_settings,
+            settings_differ: has_other_settings,
             withheld_from,
         })
     }

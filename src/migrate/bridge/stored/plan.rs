@@ -31,7 +31,7 @@ pub struct Evidence<'a> {
 
 /// Why a write is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Authority {
+pub enum WriteReason {
     /// The baseline shows that it loses nothing.
     Baseline,
     /// `--conflict overwrite`.
@@ -44,7 +44,7 @@ pub enum Plan {
     InSync,
     Write {
         target: Replica,
-        authority: Authority,
+        authority: WriteReason,
     },
     Conflict(String),
     /// The observation may be a stale read.
@@ -62,7 +62,7 @@ pub fn plan(
         return Plan::InSync;
     }
     if let Some(keep) = evidence.request {
-        return Plan::Write { target: keep.other(), authority: Authority::Request };
+        return Plan::Write { target: keep.other(), authority: WriteReason::Request };
     }
     let is_replayed =
         |side| readings[index(side)].config().is_some_and(|it| it.user == REPLAY_USER);
@@ -76,12 +76,13 @@ pub fn plan(
     let is_reverted =
         |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
     let (target, authority) = match target {
-        Ok(target) if !may_overwrite || !is_reverted(target) => (target, Authority::Baseline),
+        Ok(target) if !may_overwrite || !is_reverted(target) => (target, WriteReason::Baseline),
         Err(reason) if !may_overwrite => return Plan::Conflict(reason),
-        _ => (winner.other(), Authority::Overwrite),
+        _ => (winner.other(), WriteReason::Overwrite),
     };
     // Lists of instances lag behind writes, and have no revision that would show it.
-    let needs_second_read = authority == Authority::Overwrite || matches!(item, Item::Instance(..));
+    let needs_second_read =
+        authority == WriteReason::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && observed.version(target.other()).digest.is_none() {
         Plan::Conflict(MASS_DELETION.to_owned())
     } else if needs_second_read && !evidence.is_stable {
@@ -114,7 +115,7 @@ fn target(
                 is_watched: evidence.is_watched[index(side)],
             };
             instance::decide(Some(&entry.baseline), &entry.registrations, observed, &evidence)
-                .map_err(ambiguity)?
+                .map_err(describe_ambiguity)?
         }
         entry => decide(entry.map(|it| &it.baseline), observed),
     };
@@ -143,7 +144,7 @@ fn target(
     Ok(target)
 }
 
-fn ambiguity(ambiguity: Ambiguity) -> String {
+fn describe_ambiguity(ambiguity: Ambiguity) -> String {
     let name = |side| SIDE_NAMES[index(side)];
     match ambiguity {
         Ambiguity::Unwatched(side) => {

@@ -25,14 +25,14 @@ impl StoredReconciler<'_> {
         let mut cause = Cause::Skipped { write, is_unmet };
         let mut digest = readings[at].version.digest;
         let is_copy = digest.is_some() && baseline.as_ref().is_some_and(|it| it.digest == digest);
-        if let Item::Instance(name, place) = item
+        if let Item::Instance(name, key) = item
             && is_copy
             && is_unmet
             && !self.options.dry_run
         {
             let replaced = json!(readings[at].content);
             self.directory.log_writes(&write_record("delete", SIDE_NAMES[at], item, &replaced))?;
-            match self.sides[at].deregister(name, place, false) {
+            match self.sides[at].deregister(name, key, false) {
                 Ok(()) => (digest, self.report.removed[at]) = (None, self.report.removed[at] + 1),
                 Err(error) => cause = Cause::Failure(error.to_string()),
             }

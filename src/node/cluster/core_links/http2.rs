@@ -1,7 +1,9 @@
 //! HTTP/2 on a core link: one request per message, and one request at a time.
 
 use super::LinkError;
-use crate::cluster::limits::{LINK_IDLE, LINK_RESPONSE, LINK_WINDOW_BYTES, MESSAGE_BYTES_MAX};
+use crate::cluster::limits::{
+    LINK_IDLE_TIMEOUT, LINK_RESPONSE_TIMEOUT, LINK_WINDOW_BYTES, MESSAGE_BYTES_MAX,
+};
 use bytes::Bytes;
 use futures_lite::future;
 use h2::RecvStream;
@@ -39,7 +41,8 @@ pub async fn send_all(
                 }
                 read_body(response.into_body()).await
             };
-            response = Some(with_timeout(LINK_RESPONSE, call).await.ok_or(LinkError::Timeout)??);
+            response =
+                Some(with_timeout(LINK_RESPONSE_TIMEOUT, call).await.ok_or(LinkError::Timeout)??);
         }
         Ok(())
     };
@@ -61,10 +64,11 @@ pub async fn receive_all(
         .max_concurrent_streams(1)
         .max_header_list_size(HEADER_BYTES_MAX)
         .handshake::<_, Bytes>(io);
-    let mut connection = with_timeout(LINK_IDLE, handshake).await.ok_or(LinkError::Timeout)??;
+    let mut connection =
+        with_timeout(LINK_IDLE_TIMEOUT, handshake).await.ok_or(LinkError::Timeout)??;
     loop {
         let accepted =
-            with_timeout(LINK_IDLE, connection.accept()).await.ok_or(LinkError::Timeout)?;
+            with_timeout(LINK_IDLE_TIMEOUT, connection.accept()).await.ok_or(LinkError::Timeout)?;
         let (request, mut respond) = accepted.ok_or(LinkError::Disconnected)??;
         if request.method() != Method::POST || request.uri().path() != PATH {
             return Err(LinkError::Protocol("expected POST /distro"));
@@ -84,7 +88,9 @@ pub async fn receive_all(
 
 async fn read_body(mut body: RecvStream) -> Result<Bytes, LinkError> {
     let mut bytes = Vec::new();
-    while let Some(chunk) = with_timeout(LINK_IDLE, body.data()).await.ok_or(LinkError::Timeout)? {
+    while let Some(chunk) =
+        with_timeout(LINK_IDLE_TIMEOUT, body.data()).await.ok_or(LinkError::Timeout)?
+    {
         let chunk = chunk?;
         if bytes.len() + chunk.len() > MESSAGE_BYTES_MAX {
             return Err(LinkError::Protocol("the message exceeds the size limit"));

@@ -1,7 +1,7 @@
 //! Metrics of Distro replication: bytes by path, open core links and link failures.
 
 use super::LinkError;
-use crate::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter};
+use crate::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use crossbeam::utils::CachePadded;
 use nacre_shards::key::Core;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -59,8 +59,8 @@ impl Metrics {
 
     pub fn count_control_bytes(&self, direction: Direction, bytes: usize) {
         // Only the Raft core adds to it.
-        let tally = &self.control_bytes[direction as usize];
-        tally.raise_to(tally.count() + bytes as u64);
+        let counter = &self.control_bytes[direction as usize];
+        counter.raise_to(counter.count() + bytes as u64);
     }
 
     pub fn count_link_bytes(&self, core: Core, direction: Direction, bytes: usize) {
@@ -91,8 +91,9 @@ impl Metrics {
 
 impl MetricSource for Metrics {
     fn counters(&self) -> Vec<&SharedCounter> {
-        for (direction, tally) in self.link_bytes.iter().enumerate() {
-            tally.raise_to(self.cores.iter().map(|core| core.bytes[direction].load(Relaxed)).sum());
+        for (direction, counter) in self.link_bytes.iter().enumerate() {
+            counter
+                .raise_to(self.cores.iter().map(|core| core.bytes[direction].load(Relaxed)).sum());
         }
         let failures = [&self.errors, &self.timeouts, &self.overflows];
         self.link_bytes.iter().chain(&self.control_bytes).chain(failures).collect()

@@ -21,9 +21,6 @@ pub struct Detached {
 
 impl Stream {
     /// `unread`: decrypted bytes that the next reader receives first.
-    ///
-    /// # Errors
-    /// There is no free descriptor.
     pub fn detach(self, unread: BytesMut) -> io::Result<Detached> {
         let socket = self.socket.get_ref().try_clone()?;
         Ok(Detached { socket, tls: Box::new(self.tls.into_inner()), unread })
@@ -34,7 +31,7 @@ impl Detached {
     /// Call it on the thread that will use the connection.
     ///
     /// # Errors
-    /// The user's limit of watched descriptors.
+    /// The per-user limit of epoll watches is reached.
     pub fn attach(self) -> io::Result<Io> {
         let stream = Stream { socket: Pollable::new(self.socket)?, tls: RefCell::new(*self.tls) };
         Ok(Io { stream, unread: self.unread })
@@ -89,9 +86,9 @@ impl AsyncWrite for Io {
         chunks: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let stream = &mut self.get_mut().stream;
-        let taken = stream.tls.get_mut().writer().write_vectored(chunks)?;
-        if taken > 0 {
-            return Poll::Ready(Ok(taken));
+        let written = stream.tls.get_mut().writer().write_vectored(chunks)?;
+        if written > 0 {
+            return Poll::Ready(Ok(written));
         }
         ready!(pin!(stream.flush()).poll(cx))?;
         Poll::Ready(stream.tls.get_mut().writer().write_vectored(chunks))

@@ -54,8 +54,8 @@ fn a_secret_can_be_changed_node_by_node() {
 
 #[test]
 fn different_or_short_secrets_are_rejected() {
-    let refused = transfer("sixteen letters!", "seventeen letters").unwrap_err();
-    assert_eq!(refused.kind(), ErrorKind::InvalidData, "{refused}");
+    let error = transfer("sixteen letters!", "seventeen letters").unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::InvalidData, "{error}");
     assert!(Secret::read("short").unwrap_err().to_string().contains("at least 16"));
     assert!(Secret::read("\n\n").is_err());
 }

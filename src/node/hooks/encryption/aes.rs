@@ -30,34 +30,34 @@ pub fn new_key() -> String {
 
 /// `None` if the key is not one of this algorithm.
 pub fn encrypt(key: &str, content: &str) -> Option<String> {
-    let (key, vector) = decode_key(key)?;
+    let (key, iv) = decode_key(key)?;
     let plain = content.as_bytes();
     let bytes = match key.len() {
-        16 => Encryptor::<Aes128>::new_from_slices(&key, &vector)
-            .ok()?
-            .encrypt_padded_vec::<Pkcs7>(plain),
-        24 => Encryptor::<Aes192>::new_from_slices(&key, &vector)
-            .ok()?
-            .encrypt_padded_vec::<Pkcs7>(plain),
-        _ => Encryptor::<Aes256>::new_from_slices(&key, &vector)
-            .ok()?
-            .encrypt_padded_vec::<Pkcs7>(plain),
+        16 => {
+            Encryptor::<Aes128>::new_from_slices(&key, &iv).ok()?.encrypt_padded_vec::<Pkcs7>(plain)
+        }
+        24 => {
+            Encryptor::<Aes192>::new_from_slices(&key, &iv).ok()?.encrypt_padded_vec::<Pkcs7>(plain)
+        }
+        _ => {
+            Encryptor::<Aes256>::new_from_slices(&key, &iv).ok()?.encrypt_padded_vec::<Pkcs7>(plain)
+        }
     };
     Some(hex::encode(bytes))
 }
 
 /// `None` if the content was not encrypted with this key.
 pub fn decrypt(key: &str, content: &str) -> Option<String> {
-    let (key, vector) = decode_key(key)?;
+    let (key, iv) = decode_key(key)?;
     let bytes = hex::decode(content).ok()?;
     let plain = match key.len() {
-        16 => Decryptor::<Aes128>::new_from_slices(&key, &vector)
+        16 => Decryptor::<Aes128>::new_from_slices(&key, &iv)
             .ok()?
             .decrypt_padded_vec::<Pkcs7>(&bytes),
-        24 => Decryptor::<Aes192>::new_from_slices(&key, &vector)
+        24 => Decryptor::<Aes192>::new_from_slices(&key, &iv)
             .ok()?
             .decrypt_padded_vec::<Pkcs7>(&bytes),
-        _ => Decryptor::<Aes256>::new_from_slices(&key, &vector)
+        _ => Decryptor::<Aes256>::new_from_slices(&key, &iv)
             .ok()?
             .decrypt_padded_vec::<Pkcs7>(&bytes),
     };

@@ -7,8 +7,6 @@ use serde::de::{
 use std::collections::HashSet;
 use std::fmt;
 
-/// # Errors
-/// What is wrong, and where.
 pub fn check(content: &str) -> Result<(), Problem> {
     let read = serde_json::from_str::<IgnoredAny>(content);
     read.map(drop).map_err(|error| {
@@ -18,9 +16,6 @@ pub fn check(content: &str) -> Result<(), Problem> {
 }
 
 /// Finds duplicate keys in valid JSON. Parsers silently keep either the first or the last value.
-///
-/// # Errors
-/// The first such key.
 pub fn check_keys(content: &str) -> Result<(), Problem> {
     let mut reader = serde_json::Deserializer::from_str(content);
     UniqueKeys.deserialize(&mut reader).map_err(|error| {

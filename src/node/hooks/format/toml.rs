@@ -30,9 +30,9 @@ pub fn problems(content: &str) -> Vec<Problem> {
         true => DeTable::parse_recoverable(content).1,
         false => DeTable::parse(content).err().into_iter().collect(),
     };
-    let shown = |error: &toml::de::Error| {
+    let to_problem = |error: &toml::de::Error| {
         let at = error.span().map_or(0, |span| span.start);
         Problem::at(content, at, error.message().replace('\n', ", "))
     };
-    errors.iter().take(PROBLEMS_MAX).map(shown).collect()
+    errors.iter().take(PROBLEMS_MAX).map(to_problem).collect()
 }

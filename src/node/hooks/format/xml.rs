@@ -6,9 +6,6 @@ use quick_xml::events::attributes::AttrError;
 use quick_xml::events::{BytesStart, Event};
 
 /// Checks a content. External entities are never loaded.
-///
-/// # Errors
-/// What is wrong, and where.
 pub fn check(content: &str) -> Result<(), Problem> {
     let mut reader = Reader::from_str(content);
     // Where the open elements begin.
@@ -52,12 +49,12 @@ pub fn check(content: &str) -> Result<(), Problem> {
 fn check_attributes(content: &str, at: usize, element: &BytesStart<'_>) -> Result<(), Problem> {
     let Some(error) = element.attributes().find_map(Result::err) else { return Ok(()) };
     // Offsets are relative to the byte after the `<`.
-    let (inside, reason) = match error {
-        AttrError::ExpectedEq(inside) => (inside, "expected `=` after the attribute name"),
-        AttrError::ExpectedValue(inside) => (inside, "missing attribute value"),
-        AttrError::UnquotedValue(inside) => (inside, "attribute value must be quoted"),
-        AttrError::ExpectedQuote(inside, _) => (inside, "missing closing quote"),
-        AttrError::Duplicated(inside, _) => (inside, "duplicate attribute"),
+    let (offset, reason) = match error {
+        AttrError::ExpectedEq(offset) => (offset, "expected `=` after the attribute name"),
+        AttrError::ExpectedValue(offset) => (offset, "missing attribute value"),
+        AttrError::UnquotedValue(offset) => (offset, "attribute value must be quoted"),
+        AttrError::ExpectedQuote(offset, _) => (offset, "missing closing quote"),
+        AttrError::Duplicated(offset, _) => (offset, "duplicate attribute"),
     };
-    Err(Problem::at(content, at + 1 + inside, reason))
+    Err(Problem::at(content, at + 1 + offset, reason))
 }

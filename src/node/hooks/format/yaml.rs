@@ -14,9 +14,9 @@ use crate::jobs::Deadline;
 use cursor::{Error, Result};
 use std::collections::{HashMap, HashSet};
 use tokens::{Kind, Tokens};
-use types::{Node, Shape};
+use types::{Node, NodeKind};
 
-/// Collections around a node: SnakeYAML's limit. It also bounds the recursion.
+/// Maximum nesting depth: SnakeYAML's limit. It also bounds the recursion.
 const DEPTH_MAX: usize = 50;
 
 /// Nodes that aliases may repeat. Spring Boot expands them all.
@@ -37,7 +37,7 @@ pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
     checked.map_err(|error| Problem::at(content, error.offset, error.reason))
 }
 
-/// Where a node stands, which decides what may start it.
+/// The syntactic context of a node, which decides the tokens that may start it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Context {
     Flow,
@@ -66,7 +66,7 @@ struct Mapping {
 
 impl Mapping {
     fn new() -> Self {
-        Self { node: Node::collection(Shape::Mapping { entries: 0 }), keys: HashSet::new() }
+        Self { node: Node::collection(NodeKind::Mapping { entries: 0 }), keys: HashSet::new() }
     }
 }
 
@@ -124,8 +124,8 @@ impl<'a> Parser<'a> {
         let offset = self.tokens.offset()?;
         let node = self.value(Context::Block)?;
         self.anchors = HashMap::new();
-        match node.shape {
-            Shape::Scalar => Err(Error::new(offset, "expected a mapping or a list")),
+        match node.kind {
+            NodeKind::Scalar => Err(Error::new(offset, "expected a mapping or a list")),
             _ => Ok(()),
         }
     }
@@ -133,8 +133,8 @@ impl<'a> Parser<'a> {
     fn value(&mut self, context: Context) -> Result<Node> {
         let offset = self.tokens.offset()?;
         let node = self.node(context)?;
-        match node.shape {
-            Shape::MergeKey => Err(Error::new(offset, "<< is only allowed as a key; quote it")),
+        match node.kind {
+            NodeKind::MergeKey => Err(Error::new(offset, "<< is only allowed as a key; quote it")),
             _ => Ok(node),
         }
     }
@@ -240,7 +240,7 @@ impl<'a> Parser<'a> {
     }
 
     fn block_list(&mut self, ends: &[Kind]) -> Result<Node> {
-        let mut list = Node::collection(Shape::EMPTY_LIST);
+        let mut list = Node::collection(NodeKind::EMPTY_LIST);
         while self.tokens.skip(Kind::Item)? {
             list.add_item(self.optional(Context::Block, ends)?);
         }
@@ -257,7 +257,7 @@ impl<'a> Parser<'a> {
     }
 
     fn flow_list(&mut self) -> Result<Node> {
-        let mut list = Node::collection(Shape::EMPTY_LIST);
+        let mut list = Node::collection(NodeKind::EMPTY_LIST);
         while !self.tokens.is(&[Kind::ListEnd])? {
             if self.tokens.skip(Kind::Key)? {
                 let mut pair = Mapping::new();
@@ -309,10 +309,10 @@ impl<'a> Parser<'a> {
 impl Mapping {
     /// `offset` and `source` are those of the key's first token.
     fn add(&mut self, (offset, source): (usize, &str), key: Node, value: Node) -> Result<()> {
-        if key.shape == Shape::MergeKey && !value.is_mergeable() {
+        if key.kind == NodeKind::MergeKey && !value.is_mergeable() {
             return Err(Error::new(offset, "expected a mapping or a list of mappings after <<"));
         }
-        if key.shape != Shape::MergeKey && !self.keys.insert(key.fingerprint) {
+        if key.kind != NodeKind::MergeKey && !self.keys.insert(key.fingerprint) {
             let name = source.trim_matches(['"', '\'']);
             return Err(Error::new(offset, format!("duplicate key \"{name:.256}\"")));
         }

@@ -66,9 +66,11 @@ fn from_command(
     let is_removal = matches!(command, Command::Remove(_));
     let change = config_change(&command)?;
     let name = change.name?;
-    let (done, error, revision) = match write.outcome {
+    let (succeeded, error, revision) = match write.outcome {
         Ok(Decision::Done { revision }) => (true, None, Some(revision.saturating_sub(later))),
-        Ok(Decision::Rejected(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
+        Ok(Decision::Rejected(rejection)) => {
+            (false, Some(reason(rejection.code, &rejection.text)), None)
+        }
         Ok(Decision::Lock(_)) => return None,
         Err(error) => (false, Some(error.to_owned()), None),
     };
@@ -77,7 +79,7 @@ fn from_command(
     let action = action(is_removal, write.purpose);
     let payload = json!({
         "action": action,
-        "rs": done,
+        "rs": succeeded,
         "modifyTime": plain_date(change.at_ms).get(..DATE_CHARS),
         "errorMsg": error,
         "dataId": name.data_id,
@@ -102,7 +104,7 @@ fn from_command(
             "specversion": "1.0",
             "id": id,
             "source": "/nacre/configs",
-            "type": match (done, is_removal) {
+            "type": match (succeeded, is_removal) {
                 (false, _) => "nacre.config.refused",
                 (true, true) => "nacre.config.removed",
                 (true, false) => "nacre.config.published",

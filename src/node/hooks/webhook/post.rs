@@ -18,7 +18,6 @@ const RESPONSE_BYTES_MAX: u64 = 64 * 1024;
 
 const EXPECTED: &str = "expected a URL such as https://host:port/path";
 
-/// Why a webhook URL is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     #[error("{0}; {EXPECTED}")]
@@ -39,7 +38,6 @@ pub struct Address {
     trust: Option<Trust>,
 }
 
-/// The result of one delivery attempt.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
     Delivered,

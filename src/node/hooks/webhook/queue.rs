@@ -3,7 +3,7 @@
 
 use super::Settings;
 use super::event::{self, Event, Write};
-use crate::telemetry::tally::{MetricSource, SharedCounter};
+use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use crossbeam::queue::ArrayQueue;
 use nacre_runtime::file::write_atomic;
 use nacre_runtime::heap;
@@ -27,7 +27,6 @@ const HEAP_LIMIT_DIVISOR: u64 = 16;
 /// The file that stores undelivered events across a restart.
 pub const FILE: &str = "webhook.events";
 
-/// The queue of one node.
 #[derive(Debug)]
 pub struct Queue {
     pub settings: Settings,
@@ -49,17 +48,17 @@ impl Queue {
     pub fn new(settings: Settings) -> Arc<Self> {
         const FAMILY: &str = "nacre_webhook_events";
         const HELP: &str = "Webhook events, by outcome; failed attempts are retried";
-        let tally = |outcome| SharedCounter::new(FAMILY, HELP, [("outcome", outcome)]);
+        let counter = |outcome| SharedCounter::new(FAMILY, HELP, [("outcome", outcome)]);
         Arc::new(Self {
             settings,
             events: ArrayQueue::new(EVENTS_MAX),
             bytes: AtomicUsize::new(0),
             thread: OnceLock::new(),
             stopping: AtomicBool::new(false),
-            sent: tally("sent"),
-            rejected: tally("refused"),
-            dropped: tally("dropped"),
-            failed: tally("try_failed"),
+            sent: counter("sent"),
+            rejected: counter("refused"),
+            dropped: counter("dropped"),
+            failed: counter("try_failed"),
         })
     }
 
@@ -100,7 +99,6 @@ impl Queue {
         Some(event)
     }
 
-    /// Registers the sender thread.
     pub(super) fn set_sender(&self, thread: Thread) {
         let _ = self.thread.set(thread);
     }
@@ -149,9 +147,6 @@ pub(super) fn remove_backlog(data: &Path) {
 }
 
 /// Saves undelivered events for the next run.
-///
-/// # Errors
-/// The file cannot be written.
 pub(super) fn save_backlog(
     data: &Path,
     cipher: &SmallFileCipher,

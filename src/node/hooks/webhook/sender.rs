@@ -42,8 +42,8 @@ pub fn run(
             }
         }
     }
-    let left = backlog.into_iter().chain(std::iter::from_fn(|| queue.take()));
-    match queue::save_backlog(data, cipher, left) {
+    let remaining = backlog.into_iter().chain(std::iter::from_fn(|| queue.take()));
+    match queue::save_backlog(data, cipher, remaining) {
         Ok(0) => {}
         Ok(count) => {
             tracing::warn!(target: "nacre::plugins::webhook::sender", count, "saved undelivered webhook events for the next start")

@@ -46,7 +46,7 @@ mod tests {
 
     /// The example of the specification's libraries.
     #[test]
-    fn signatures_are_those_of_the_specification() {
+    fn signature_matches_the_specification() {
         let secret = Secret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         let signature =
             secret.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, "{\"test\": 2432232314}");

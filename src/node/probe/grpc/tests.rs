@@ -91,9 +91,9 @@ fn responses_map_to_outcomes() {
 
 #[test]
 fn a_truncated_response_fails() {
-    let whole = response(ServingStatus::Serving);
-    for end in 0..whole.len() {
-        assert_eq!(outcome_for(&whole[..end]), ProbeOutcome::Failed, "{end} bytes");
+    let complete = response(ServingStatus::Serving);
+    for end in 0..complete.len() {
+        assert_eq!(outcome_for(&complete[..end]), ProbeOutcome::Failed, "{end} bytes");
     }
 }
 

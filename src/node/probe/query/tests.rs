@@ -22,7 +22,7 @@ fn query(command: &str) -> Arc<Query> {
 }
 
 fn packet(number: u8, payload: &[u8]) -> Vec<u8> {
-    let mut output = Output { number, ..Output::default() };
+    let mut output = Output { sequence: number, ..Output::default() };
     output.packet(payload);
     output.bytes
 }
@@ -95,17 +95,17 @@ fn encodes_native_password_login() {
 #[test]
 fn outcome_is_independent_of_chunking() {
     let error = |number| packet(number, b"\xff\x15\x04#28000Access denied");
-    let begun = || vec![greeting(CAPABILITIES, "mysql_native_password"), accepted(2)];
-    let answered = |answer: Vec<u8>| [begun(), vec![answer]].concat();
+    let logged_in = || vec![greeting(CAPABILITIES, "mysql_native_password"), accepted(2)];
+    let with_response = |response: Vec<u8>| [logged_in(), vec![response]].concat();
     let is_read_only = Query::IS_READ_ONLY;
-    let of_command = [
-        ("select 1", answered(rows(&[["1", "x"]])), Some(ProbeOutcome::Passed)),
-        ("select 1 where false", answered(rows(&[])), Some(ProbeOutcome::Passed)),
-        ("do 1", answered(accepted(1)), Some(ProbeOutcome::Passed)),
-        ("selekt", answered(error(1)), Some(ProbeOutcome::DatabaseError)),
-        (is_read_only, answered(rows(&[["read_only", "OFF"]])), Some(ProbeOutcome::Passed)),
-        (is_read_only, answered(rows(&[["read_only", "ON"]])), Some(ProbeOutcome::ReadOnly)),
-        (is_read_only, answered(rows(&[])), Some(ProbeOutcome::Failed)),
+    let cases = [
+        ("select 1", with_response(rows(&[["1", "x"]])), Some(ProbeOutcome::Passed)),
+        ("select 1 where false", with_response(rows(&[])), Some(ProbeOutcome::Passed)),
+        ("do 1", with_response(accepted(1)), Some(ProbeOutcome::Passed)),
+        ("selekt", with_response(error(1)), Some(ProbeOutcome::DatabaseError)),
+        (is_read_only, with_response(rows(&[["read_only", "OFF"]])), Some(ProbeOutcome::Passed)),
+        (is_read_only, with_response(rows(&[["read_only", "ON"]])), Some(ProbeOutcome::ReadOnly)),
+        (is_read_only, with_response(rows(&[])), Some(ProbeOutcome::Failed)),
         ("select 1", vec![greeting(CAPABILITIES, ""), error(2)], Some(ProbeOutcome::DatabaseError)),
         // Too many connections, instead of a greeting.
         ("select 1", vec![error(0)], Some(ProbeOutcome::DatabaseError)),
@@ -113,10 +113,10 @@ fn outcome_is_independent_of_chunking() {
         ("select 1", vec![packet(0, b"\x0a5.5")], Some(ProbeOutcome::Failed)),
         ("select 1", vec![packet(0, b"")], Some(ProbeOutcome::Failed)),
         // A LOCAL INFILE request.
-        ("select 1", answered(packet(1, b"\xfb/etc/passwd")), Some(ProbeOutcome::Failed)),
-        ("select 1", begun(), None),
+        ("select 1", with_response(packet(1, b"\xfb/etc/passwd")), Some(ProbeOutcome::Failed)),
+        ("select 1", logged_in(), None),
     ];
-    for (command, parts, expected) in of_command {
+    for (command, parts, expected) in cases {
         for chunk_size in [1, 7, 10_000] {
             let (outcome, sent) = play(&query(command), &parts, chunk_size);
             assert_eq!(outcome, expected, "{command}, {chunk_size} bytes at a time");
@@ -141,25 +141,25 @@ fn auth_switch_never_sends_plaintext_password() {
         assert!(!sent.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
     }
     // Without TLS the password is never sent.
-    let greeted = greeting(CAPABILITIES, "caching_sha2_password");
-    let known = [greeted.clone(), packet(2, &[1, 3]), accepted(3), accepted(1)];
-    assert_eq!(play(&query("do 1"), &known, 99).0, Some(ProbeOutcome::Passed));
-    let (outcome, sent) = play(&query("do 1"), &[greeted, packet(2, &[1, 4])], 99);
+    let hello = greeting(CAPABILITIES, "caching_sha2_password");
+    let fast_auth = [hello.clone(), packet(2, &[1, 3]), accepted(3), accepted(1)];
+    assert_eq!(play(&query("do 1"), &fast_auth, 99).0, Some(ProbeOutcome::Passed));
+    let (outcome, sent) = play(&query("do 1"), &[hello, packet(2, &[1, 4])], 99);
     assert_eq!(outcome, Some(ProbeOutcome::DatabaseError));
     assert!(!sent.windows(6).any(|bytes| bytes == b"secret"));
 }
 
 #[test]
 fn encryption_begins_before_the_login() {
-    let greeted = greeting(CAPABILITIES | TLS, "caching_sha2_password");
-    let (outcome, sent) = play(&query("select 1"), std::slice::from_ref(&greeted), 10_000);
+    let hello = greeting(CAPABILITIES | TLS, "caching_sha2_password");
+    let (outcome, sent) = play(&query("select 1"), std::slice::from_ref(&hello), 10_000);
     assert_eq!(outcome, None);
-    let asked = packet(1, &head(CAPABILITIES | TLS));
+    let ssl_request = packet(1, &login_prefix(CAPABILITIES | TLS));
     // A TLS handshake record follows, and the user name is not in plaintext.
-    assert!(sent.starts_with(&asked) && sent[asked.len()..].starts_with(&[22, 3]));
+    assert!(sent.starts_with(&ssl_request) && sent[ssl_request.len()..].starts_with(&[22, 3]));
     assert!(!sent.windows(3).any(|bytes| bytes == b"me\0"));
     // Data directly after the greeting counts as injected.
-    let injected = [greeted, accepted(3)].concat();
+    let injected = [hello, accepted(3)].concat();
     assert_eq!(play(&query("select 1"), &[injected], 10_000).0, Some(ProbeOutcome::Failed));
 }
 
@@ -177,14 +177,13 @@ fn endless_result_set_is_truncated() {
 }
 
 proptest::proptest! {
-    /// No server input causes a panic.
     #[test]
     fn arbitrary_input_never_panics(
         stage in 0..3_usize,
         payloads in proptest::collection::vec(proptest::collection::vec(0_u8.., 0..40), 0..12),
     ) {
-        let begun = [greeting(CAPABILITIES, "caching_sha2_password"), accepted(2), rows(&[])];
-        let mut parts = begun[..stage].to_vec();
+        let prefix = [greeting(CAPABILITIES, "caching_sha2_password"), accepted(2), rows(&[])];
+        let mut parts = prefix[..stage].to_vec();
         parts.extend(payloads.iter().map(|payload| packet(0, payload)));
         let _ = play(&query(Query::IS_READ_ONLY), &parts, 5);
     }

@@ -5,7 +5,7 @@ use super::timers::Timers;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::executor::{now, sleep};
 use nacre_shards::durable::locks::Locks;
-use nacre_shards::durable::locks::change::{Operation, Outcome};
+use nacre_shards::durable::locks::change::{LockOperation, LockOutcome};
 use nacre_shards::durable::locks::claim::{LockKey, Session};
 use nacre_shards::message::lock::LockReply;
 use std::rc::Rc;
@@ -48,8 +48,8 @@ impl LockService {
             });
             for version in expired.ok().flatten().unwrap_or_default() {
                 let metrics = self.metrics.clone();
-                self.submit(Operation::Expire { version }, move |result| {
-                    if result == Ok(Outcome::Removed) {
+                self.submit(LockOperation::Expire { version }, move |result| {
+                    if result == Ok(LockOutcome::Removed) {
                         metrics.inc(Counter::LockExpired);
                     }
                 });

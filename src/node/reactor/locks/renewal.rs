@@ -1,39 +1,39 @@
-//! Repeats a renewal across a change of the leader, because the Java client stops renewing after
-//! one error. Applying a renewal twice only restarts its lease again. No other request is repeated.
+//! Retries a renewal across a leader change, because the Java client stops renewing after one
+//! error. Applying a renewal twice only restarts its lease again. No other request is retried.
 
 use super::LockService;
 use nacre_runtime::executor::{now, sleep, with_timeout};
 use nacre_shards::durable::answer::CommitError;
-use nacre_shards::durable::locks::change::{Operation, Outcome};
+use nacre_shards::durable::locks::change::{LockOperation, LockOutcome};
 use nacre_shards::durable::locks::claim::Session;
 use nacre_shards::message::lock::LockError;
 use std::time::Duration;
 
-/// How long after its arrival a renewal is repeated. The Java client waits 15 s for the response.
-const REPEAT_MAX: Duration = Duration::from_secs(12);
+/// How long after its arrival a renewal is retried. The Java client waits 15 s for the response.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 
-const REPEAT_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl LockService {
     /// Completes a renewal whose `first` attempt has been proposed. The call keeps its place in the
     /// queue between two cores, which bounds the number of such renewals.
     pub(super) async fn renew(
         &self,
-        renewal: Operation<'_>,
-        first: impl Future<Output = Result<Outcome, LockError>>,
-    ) -> Result<Outcome, LockError> {
-        let Operation::Renew { lease_ms, session, .. } = renewal else { return first.await };
+        renewal: LockOperation<'_>,
+        first: impl Future<Output = Result<LockOutcome, LockError>>,
+    ) -> Result<LockOutcome, LockError> {
+        let LockOperation::Renew { lease_ms, session, .. } = renewal else { return first.await };
         let is_typed = session == Session::NONE;
         // A typed client retries on another node, and needs the rest of its lease for that.
         let deadline = match is_typed {
-            true => now() + REPEAT_MAX.min(Duration::from_millis(lease_ms.into()) / 3),
-            false => now() + REPEAT_MAX,
+            true => now() + RETRY_TIMEOUT.min(Duration::from_millis(lease_ms.into()) / 3),
+            false => now() + RETRY_TIMEOUT,
         };
         let mut result = first.await;
         while let Err(LockError::Uncommitted(CommitError::NoLeader | CommitError::Unknown)) = result
-            && now() + REPEAT_PAUSE < deadline
+            && now() + RETRY_DELAY < deadline
         {
-            sleep(REPEAT_PAUSE).await;
+            sleep(RETRY_DELAY).await;
             // A renewal moves the lock to its session, and the client may have a new one by now.
             if !is_typed && self.sessions.borrow().connection(session).is_none() {
                 break;

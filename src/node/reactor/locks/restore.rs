@@ -8,14 +8,14 @@ use super::{LockService, STARTING};
 use crate::telemetry::counter::Gauge;
 use crate::telemetry::members::Members;
 use nacre_runtime::executor::sleep;
-use nacre_shards::durable::locks::change::{Acquire, Operation};
+use nacre_shards::durable::locks::change::{Acquire, LockOperation};
 use nacre_shards::message::lock::LockError;
 use std::rc::Rc;
 use std::time::Duration;
 
 const ALERT: &str = "locks-blocked";
 
-const UPDATE_EVERY: Duration = Duration::from_secs(1);
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl LockService {
     /// This cluster's id in lock commands. Never 0, which marks a state without any acquisition.
@@ -40,7 +40,7 @@ impl LockService {
         if self.blocked_seconds()?.is_none() {
             return Ok(false);
         }
-        self.propose(Operation::Acquire(Acquire::adoption(self.cluster()?))).await?;
+        self.propose(LockOperation::Acquire(Acquire::adoption(self.cluster()?))).await?;
         tracing::info!(target: "nacre::locks", "locks are unblocked; the wait has ended");
         Ok(true)
     }
@@ -80,7 +80,7 @@ impl LockService {
             {
                 tracing::debug!(target: "nacre::locks", %error, "failed to unblock locks; retrying");
             }
-            sleep(UPDATE_EVERY).await;
+            sleep(UPDATE_INTERVAL).await;
         }
     }
 }

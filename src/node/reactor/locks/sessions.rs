@@ -1,7 +1,7 @@
 //! This node's lock sessions: Nacos connections, and waiting calls of the typed API.
 
 use ahash::AHashMap;
-use nacre_shards::durable::locks::change::Outcome;
+use nacre_shards::durable::locks::change::LockOutcome;
 use nacre_shards::durable::locks::claim::Session;
 use nacre_shards::message::waiter::Waiter;
 use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once};
@@ -14,7 +14,7 @@ pub struct Sessions {
     /// Where the notices of each connection go.
     connections: AHashMap<Session, Waiter>,
     calls: AHashMap<Waiter, Session>,
-    grants: AHashMap<Session, OnceSender<Outcome>>,
+    grants: AHashMap<Session, OnceSender<LockOutcome>>,
 }
 
 impl Default for Sessions {
@@ -47,7 +47,7 @@ impl Sessions {
     }
 
     /// Returns the call's session, and its grant. The receiver fails when the call is removed.
-    pub fn add_call(&mut self, waiter: Waiter) -> (Session, OnceReceiver<Outcome>) {
+    pub fn add_call(&mut self, waiter: Waiter) -> (Session, OnceReceiver<LockOutcome>) {
         self.calls_started += 1;
         let session = Session { process: self.process, id: self.calls_started << 1 | 1 };
         let (sender, receiver) = once();
@@ -68,7 +68,7 @@ impl Sessions {
         self.calls.get(&waiter) == Some(&session) && self.remove_call(waiter).is_some()
     }
 
-    pub fn grant(&mut self, session: Session, outcome: Outcome) {
+    pub fn grant(&mut self, session: Session, outcome: LockOutcome) {
         if let Some(sender) = self.grants.remove(&session) {
             // The call may be about to end.
             let _ = sender.put(outcome);

@@ -12,7 +12,7 @@ use std::time::Duration;
 const TICK_MAX: Duration = Duration::from_millis(500);
 
 /// Delay before an expiry that was not committed is proposed again.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Expiries proposed in one tick, so that they leave room in the write queue.
 const EXPIRIES_PER_TICK_MAX: usize = 512;
@@ -48,7 +48,7 @@ impl Timers {
             self.deadlines.pop();
             if locks.key_of(version).is_some() {
                 expired.push(version);
-                self.deadlines.push(Reverse((self.now + RETRY, version)));
+                self.deadlines.push(Reverse((self.now + RETRY_DELAY, version)));
             }
         }
         expired
@@ -59,15 +59,15 @@ impl Timers {
 mod tests {
     use super::*;
     use nacre_shards::durable::command::Command;
-    use nacre_shards::durable::locks::change::{Acquire, LockChange, Operation, Target};
+    use nacre_shards::durable::locks::change::{Acquire, LockChange, LockOperation, LockTarget};
     use nacre_shards::durable::locks::claim::{Api, LockType, Session};
     use nacre_shards::durable::state::ReplicatedState;
     use std::sync::Arc;
 
     /// Acquires or renews a lease of 2 s.
     fn acquire(state: &mut ReplicatedState) {
-        let operation = Operation::Acquire(Acquire {
-            target: Target { lock_type: LockType::Mutex, name: "k", owner: "a" },
+        let operation = LockOperation::Acquire(Acquire {
+            target: LockTarget { lock_type: LockType::Mutex, name: "k", owner: "a" },
             address: "",
             api: Api::Typed,
             session: Session::NONE,

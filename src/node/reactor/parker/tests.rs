@@ -49,11 +49,11 @@ fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
 
 #[test]
 fn echo_core_sleeps_between_requests_and_replies_to_all() {
-    let (core_reply, told) = std::sync::mpsc::sync_channel(1);
+    let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let core = spawn_core(0, move || async move {
         let (mut engine, parker) = engine_and_parker(core_waker());
         let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
-        core_reply.send(address).unwrap();
+        sender.send(address).unwrap();
         let mut clock = Clock::new(Epoch::now());
         let (mut echo, mut sleeps) = (Echo::default(), 0);
         while !echo.done {
@@ -64,7 +64,7 @@ fn echo_core_sleeps_between_requests_and_replies_to_all() {
         sleeps
     })
     .unwrap();
-    let mut stream = TcpStream::connect(told.recv().unwrap()).unwrap();
+    let mut stream = TcpStream::connect(receiver.recv().unwrap()).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     for i in 0..500_u32 {
         stream.write_all(&i.to_be_bytes()).unwrap();

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_task_that_has_passed_queues_behind_all_others() {
+    fn admitted_task_requeues_behind_all_others() {
         const TASKS: usize = 2 * WAKES_PER_TURN;
         let (gate, mut tickets, mut passed) = (Gate::default(), [None; TASKS], Vec::new());
         let mut order: Vec<usize> = (0..TASKS).collect();

@@ -136,48 +136,48 @@ mod tests {
 
     #[test]
     fn yields_messages_in_order_then_ends() {
-        let (waiting, held) = (Rc::<InboxQueue>::default(), InboxBytes::default());
-        let mut inbox = Inbox::new(&waiting, &held);
+        let (queue, total) = (Rc::<InboxQueue>::default(), InboxBytes::default());
+        let mut inbox = Inbox::new(&queue, &total);
         assert!(block_on(poll_once(inbox.next())).is_none());
         for number in 0..3 {
-            waiting.put(vec![number], &held).expect("there is room");
+            queue.put(vec![number], &total).expect("there is room");
         }
-        waiting.end();
+        queue.end();
         let all: Vec<_> = std::iter::from_fn(|| block_on(inbox.next())).collect();
-        assert_eq!((all, held.get()), (vec![vec![0], vec![1], vec![2]], 0));
+        assert_eq!((all, total.get()), (vec![vec![0], vec![1], vec![2]], 0));
     }
 
     #[test]
     fn enforces_count_and_byte_limits() {
-        let held = InboxBytes::default();
-        let waiting = Rc::<InboxQueue>::default();
-        let inbox = Inbox::new(&waiting, &held);
-        let refused = (0..=TASK_MESSAGES_MAX).find_map(|_| waiting.put(vec![0], &held).err());
-        assert!(refused.expect("one too many").0.contains("1024 messages"));
-        assert_eq!((waiting.put(vec![0], &held), held.get()), (Ok(()), TASK_MESSAGES_MAX));
+        let total = InboxBytes::default();
+        let queue = Rc::<InboxQueue>::default();
+        let inbox = Inbox::new(&queue, &total);
+        let error = (0..=TASK_MESSAGES_MAX).find_map(|_| queue.put(vec![0], &total).err());
+        assert!(error.expect("one too many").0.contains("1024 messages"));
+        assert_eq!((queue.put(vec![0], &total), total.get()), (Ok(()), TASK_MESSAGES_MAX));
         drop(inbox);
-        assert_eq!(held.get(), 0, "what nobody takes is given back");
-        let waiting = Rc::<InboxQueue>::default();
-        let _inbox = Inbox::new(&waiting, &held);
-        assert_eq!(waiting.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &held), Ok(()), "one fits");
-        let refused = waiting.put(vec![0], &held).expect_err("it is full");
-        assert!(refused.0.contains(&format!("{TASK_MESSAGE_BYTES_MAX} bytes")), "{refused:?}");
+        assert_eq!(total.get(), 0, "what nobody takes is given back");
+        let queue = Rc::<InboxQueue>::default();
+        let _inbox = Inbox::new(&queue, &total);
+        assert_eq!(queue.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &total), Ok(()), "one fits");
+        let error = queue.put(vec![0], &total).expect_err("it is full");
+        assert!(error.0.contains(&format!("{TASK_MESSAGE_BYTES_MAX} bytes")), "{error:?}");
     }
 
     #[test]
     fn enforces_per_core_byte_limit() {
-        let held = InboxBytes::default();
+        let total = InboxBytes::default();
         let mut all = Vec::new();
-        let refused = loop {
-            let waiting = Rc::<InboxQueue>::default();
-            all.push(Inbox::new(&waiting, &held));
-            if let Err(refused) = waiting.put(vec![0; TASK_MESSAGE_BYTES_MAX], &held) {
-                break refused;
+        let error = loop {
+            let queue = Rc::<InboxQueue>::default();
+            all.push(Inbox::new(&queue, &total));
+            if let Err(error) = queue.put(vec![0; TASK_MESSAGE_BYTES_MAX], &total) {
+                break error;
             }
         };
-        assert!(refused.0.contains("all streams"), "{refused:?}");
-        assert!(held.get() <= TASK_MESSAGE_BYTES_PER_CORE_MAX);
+        assert!(error.0.contains("all streams"), "{error:?}");
+        assert!(total.get() <= TASK_MESSAGE_BYTES_PER_CORE_MAX);
         drop(all);
-        assert_eq!(held.get(), 0);
+        assert_eq!(total.get(), 0);
     }
 }

@@ -1,22 +1,22 @@
 //! Readiness, quorum and replication metrics.
 
-use super::{Scrape, one_counter, one_gauge};
+use super::{Scrape, write_counter, write_gauge};
 use crate::telemetry::health::State;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use std::fmt;
 
 pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
-    let shape = scrape.metrics.config();
+    let config = scrape.metrics.config();
     let mut gauge = |name, help, value: u64| {
-        one_gauge(&mut out.encode_descriptor(name, help, None, MetricType::Gauge)?, &[], value)
+        write_gauge(&mut out.encode_descriptor(name, help, None, MetricType::Gauge)?, &[], value)
     };
     gauge(
         "nacre_ready",
         "Whether this node is ready",
-        (shape.readiness.get() == State::Up).into(),
+        (config.readiness.get() == State::Up).into(),
     )?;
-    let Some(health) = shape.members.health() else { return Ok(()) };
+    let Some(health) = config.members.health() else { return Ok(()) };
     let help = "Whether this node has a leader that a quorum responds to";
     gauge("nacre_raft_has_quorum", help, health.has_quorum.into())?;
     let help = "Whether this node has not applied committed entries for several seconds";
@@ -28,13 +28,13 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     let help = "Leadership transfers from this node";
     let name = "nacre_raft_leader_transfers";
     let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
-    one_counter(&mut metric, &[], health.leader_transfers)?;
+    write_counter(&mut metric, &[], health.leader_transfers)?;
     let help = "Log entries that a member lacks; exported by the leader";
     let name = "nacre_raft_follower_lag_entries";
     let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-    for member in shape.members.snapshot().iter() {
+    for member in config.members.snapshot().iter() {
         if let Some(lag) = member.lag {
-            one_gauge(&mut metric, &[("member", &member.address)], lag)?;
+            write_gauge(&mut metric, &[("member", &member.address)], lag)?;
         }
     }
     Ok(())

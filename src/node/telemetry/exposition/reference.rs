@@ -3,7 +3,7 @@
 //! Some duplicate values that also have another name. Metrics of components that this server lacks
 //! (certain queues, locks) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
-use super::{CONNECTIONS, Labels, Page, Scrape, one_counter, one_gauge, one_timer, seconds};
+use super::{CONNECTIONS, Labels, Page, Scrape, seconds, write_counter, write_gauge, write_timer};
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::request::{self, OUTCOMES};
 use nacre_proto::request::Kind;
@@ -37,7 +37,7 @@ impl Scrape {
         let help = "Values of Nacos' dashboards, by module and name";
         let mut metric = out.encode_descriptor("nacos_monitor", help, None, MetricType::Gauge)?;
         for (module, name, value) in self.naming().into_iter().chain(self.others()) {
-            one_gauge(&mut metric, &[("module", module), ("name", name)], value)?;
+            write_gauge(&mut metric, &[("module", module), ("name", name)], value)?;
         }
         for (name, help, old, new) in [
             ("nacos_naming_subscriber", "Subscriptions", Gauge::Pollers, Gauge::Subscribers),
@@ -50,8 +50,8 @@ impl Scrape {
             ("nacos_config_subscriber", "Listeners", Gauge::LongPolls, Gauge::Listeners),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            one_gauge(&mut metric, &[("version", "v1")], self.metrics.gauge(old))?;
-            one_gauge(&mut metric, &[("version", "v2")], self.metrics.gauge(new))?;
+            write_gauge(&mut metric, &[("version", "v1")], self.metrics.gauge(old))?;
+            write_gauge(&mut metric, &[("version", "v2")], self.metrics.gauge(new))?;
         }
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Scrape {
             ("lock", "lockHandlerRt", self.total(Kind::Lock)),
         ] {
             let labels: Labels = &[("module", module), ("name", name)];
-            one_timer(&mut metric, labels, sum_us, count)?;
+            write_timer(&mut metric, labels, sum_us, count)?;
         }
         let (name, help) = ("nacos_timer_seconds_max", "Maximum over the last 1 to 2 minutes");
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -148,7 +148,7 @@ impl Scrape {
             ("readConfigRt", self.metrics.max_us(Kind::ConfigQuery)),
             ("writeConfigRt", writes[0].max(writes[1])),
         ] {
-            one_gauge(&mut metric, &[("module", "config"), ("name", name)], seconds(max_us))?;
+            write_gauge(&mut metric, &[("module", "config"), ("name", name)], seconds(max_us))?;
         }
         Ok(())
     }
@@ -163,7 +163,9 @@ impl Scrape {
         let help = "Errors, in Nacos' classes";
         let mut metric =
             out.encode_descriptor("nacos_exception", help, None, MetricType::Counter)?;
-        let sum = |of: &[Counter]| of.iter().map(|of| self.metrics.counter(*of)).sum::<u64>();
+        let sum = |counters: &[Counter]| {
+            counters.iter().map(|counters| self.metrics.counter(*counters)).sum::<u64>()
+        };
         let unready = [
             Counter::StoreRefusedReadOnly,
             Counter::StoreRefusedLatched,
@@ -181,7 +183,7 @@ impl Scrape {
             ("naming", "disk", sum(&disk)),
             ("naming", "leaderSendBeatFailed", 0),
         ] {
-            one_counter(&mut metric, &[("module", module), ("name", name)], count)?;
+            write_counter(&mut metric, &[("module", module), ("name", name)], count)?;
         }
         Ok(())
     }
@@ -191,7 +193,7 @@ impl Scrape {
         let mut metric =
             out.encode_descriptor("grpc_server_executor", help, None, MetricType::Gauge)?;
         let cores = self.metrics.cores() as f64;
-        let begun = self.metrics.counter(Counter::StreamsOpened) as f64;
+        let started = self.metrics.counter(Counter::StreamsOpened) as f64;
         let waiting = self.metrics.gauge(Gauge::AsksUnderWay) as f64;
         for (name, value) in [
             ("activeCount", cores.min(waiting)),
@@ -199,11 +201,11 @@ impl Scrape {
             ("corePoolSize", cores),
             ("maximumPoolSize", cores),
             ("inQueueTaskCount", waiting),
-            ("taskCount", begun),
-            ("completedTaskCount", (begun - waiting).max(0.0)),
+            ("taskCount", started),
+            ("completedTaskCount", (started - waiting).max(0.0)),
         ] {
             let labels: Labels = &[("module", "core"), ("type", EXECUTOR), ("name", name)];
-            one_gauge(&mut metric, labels, value)?;
+            write_gauge(&mut metric, labels, value)?;
         }
         Ok(())
     }
@@ -226,7 +228,7 @@ impl Scrape {
                     ("throwableClass", "None"),
                     ("module", request::tag(kind).module),
                 ];
-                one_timer(&mut metric, labels, sum_us, count)?;
+                write_timer(&mut metric, labels, sum_us, count)?;
             }
         }
         let help = "Maximum gRPC request duration over the last 1 to 2 minutes, by type";
@@ -237,7 +239,7 @@ impl Scrape {
             if max_us > 0 {
                 let tag = request::tag(kind);
                 let labels: Labels = &[("requestClass", tag.class), ("module", tag.module)];
-                one_gauge(&mut metric, labels, seconds(max_us))?;
+                write_gauge(&mut metric, labels, seconds(max_us))?;
             }
         }
         Ok(())
@@ -254,7 +256,7 @@ impl Scrape {
             ("raft_apply_log_timer", self.metrics.counter(Counter::StoreEntries)),
             ("raft_apply_read_timer", 0),
         ] {
-            one_timer(&mut metric, &[("module", "core"), ("name", name)], 0, count)?;
+            write_timer(&mut metric, &[("module", "core"), ("name", name)], 0, count)?;
         }
         Ok(())
     }

@@ -10,11 +10,11 @@ use std::collections::HashSet;
 
 fn members() -> Members {
     let members = Members::default();
-    let (address, standing) = ("10.0.0.1:8848".to_owned(), MemberStatus::Up);
+    let (address, status) = ("10.0.0.1:8848".to_owned(), MemberStatus::Up);
     members.set(vec![Member {
         address,
         node: 1,
-        status: standing,
+        status,
         is_leader: true,
         is_voter: true,
         lag: Some(3),
@@ -111,8 +111,8 @@ fn exports_nacre_series() {
         assert_has_line(&text, line);
     }
     assert!(text.ends_with("# EOF\n"));
-    for refused in ["requestClass", "nacos_monitor_summary", "system_cpu_count"] {
-        assert!(!text.contains(refused), "{refused} is against Prometheus' rules");
+    for name in ["requestClass", "nacos_monitor_summary", "system_cpu_count"] {
+        assert!(!text.contains(name), "{name} is against Prometheus' rules");
     }
 }
 
@@ -122,14 +122,14 @@ fn exports_nacre_series() {
 fn both_formats_are_well_formed() {
     let pages = [Page::Clean, Page::Full];
     let formats = [Format::Classic, Format::OpenMetrics];
-    for (format, page) in formats.into_iter().flat_map(|of| pages.map(|page| (of, page))) {
+    for (format, page) in formats.into_iter().flat_map(|it| pages.map(|page| (it, page))) {
         let text = write(&filled(), format, page);
         let mut types = HashSet::new();
         let mut series = HashSet::new();
         let mut family = String::new();
         for line in text.lines() {
-            if let Some(told) = line.strip_prefix("# TYPE ") {
-                family = told.split(' ').next().unwrap().to_owned();
+            if let Some(declaration) = line.strip_prefix("# TYPE ") {
+                family = declaration.split(' ').next().unwrap().to_owned();
                 assert!(types.insert(family.clone()), "{format:?}: {line}");
             } else if !line.starts_with('#') {
                 let (name, value) = line.rsplit_once(' ').unwrap();

@@ -25,7 +25,6 @@ pub const SYSCTLS: [&str; 18] = [
     "net.netfilter.nf_conntrack_max",
 ];
 
-/// The settings and resources of a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostInfo {
     pub(super) sysctls: BTreeMap<String, String>,
@@ -35,12 +34,11 @@ pub struct HostInfo {
     pub memlock_bytes: u64,
     /// The process has CAP_IPC_LOCK: no limit of locked memory applies.
     pub ipc_lock: bool,
-    /// Transparent huge pages: `always`, `madvise` or `tls12_unsupported`.
+    /// Transparent huge pages: `always`, `madvise` or `never`.
     pub huge_pages: String,
     /// Network cards except loopback, and the number of their receive queues.
     pub cards: Vec<(String, u64)>,
-    /// Number of NUMA nodes.
-    pub nodes: u64,
+    pub numa_nodes: u64,
     /// Number of CPUs that this process may use.
     pub cores: u64,
     /// MemAvailable, in bytes.
@@ -51,7 +49,6 @@ pub struct HostInfo {
 const CAP_IPC_LOCK: u32 = 14;
 
 impl HostInfo {
-    /// Reads this host. Values that cannot be read are missing.
     pub fn from_host() -> Self {
         let mut host = Self::default();
         for name in SYSCTLS {
@@ -65,9 +62,9 @@ impl HostInfo {
         let status = read("/proc/self/status");
         let capabilities = field(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
         host.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
-        host.huge_pages = chosen(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
+        host.huge_pages = selected_option(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
         host.cards = cards();
-        host.nodes = count("/sys/devices/system/node", "node");
+        host.numa_nodes = count_numbered("/sys/devices/system/node", "node");
         host.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         let available = read("/proc/meminfo");
         let kib = field(&available, "MemAvailable:").and_then(|text| text.parse::<u64>().ok());
@@ -75,7 +72,6 @@ impl HostInfo {
         host
     }
 
-    /// A setting in `/proc/sys`, as text.
     pub fn sysctl(&self, name: &str) -> Option<&str> {
         self.sysctls.get(name).map(String::as_str)
     }
@@ -91,7 +87,6 @@ impl HostInfo {
         words.filter_map(|word| word.parse().ok()).collect()
     }
 
-    /// Sets a value.
     pub fn set(&mut self, name: &str, value: &str) {
         self.sysctls.insert(name.to_owned(), value.to_owned());
     }
@@ -118,13 +113,13 @@ fn hard_limit(limits: &str, label: &str) -> u64 {
 }
 
 /// The word in brackets.
-fn chosen(text: &str) -> String {
+fn selected_option(text: &str) -> String {
     let inside = text.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
     inside.map_or("", |(word, _)| word).to_owned()
 }
 
 /// The number of files in a directory whose names consist of this prefix and a number.
-fn count(dir: &str, prefix: &str) -> u64 {
+fn count_numbered(dir: &str, prefix: &str) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_numbered = |name: &str| {
         let digits = name.strip_prefix(prefix);
@@ -139,7 +134,7 @@ fn cards() -> Vec<(String, u64)> {
     for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {
         let path = entry.path();
         if path.join("device").exists() {
-            let queues = count(&path.join("queues").to_string_lossy(), "rx-");
+            let queues = count_numbered(&path.join("queues").to_string_lossy(), "rx-");
             cards.push((entry.file_name().to_string_lossy().into_owned(), queues));
         }
     }
@@ -159,16 +154,16 @@ mod tests {
         assert_eq!(hard_limit(limits, "Max open files"), 1_048_576);
         assert_eq!(hard_limit(limits, "Max locked memory"), u64::MAX);
         assert_eq!(hard_limit(limits, "Max nothing"), 0);
-        assert_eq!(chosen("always [madvise] never\n"), "madvise");
-        assert_eq!(chosen(""), "");
+        assert_eq!(selected_option("always [madvise] never\n"), "madvise");
+        assert_eq!(selected_option(""), "");
         assert_eq!(field("MemAvailable:   23 kB\n", "MemAvailable:"), Some("23"));
     }
 
     #[test]
     fn reads_current_host() {
-        let facts = HostInfo::from_host();
-        assert!(facts.nofile > 0 && facts.cores > 0 && facts.memory_available > 0, "{facts:?}");
-        assert!(facts.number("net.core.somaxconn").is_some(), "{facts:?}");
-        assert_eq!(facts.numbers("net.ipv4.tcp_rmem").len(), 3, "{facts:?}");
+        let host = HostInfo::from_host();
+        assert!(host.nofile > 0 && host.cores > 0 && host.memory_available > 0, "{host:?}");
+        assert!(host.number("net.core.somaxconn").is_some(), "{host:?}");
+        assert_eq!(host.numbers("net.ipv4.tcp_rmem").len(), 3, "{host:?}");
     }
 }

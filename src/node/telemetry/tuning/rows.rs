@@ -27,56 +27,56 @@ const TABLE_MAX: u64 = 1 << 20;
 /// The lowest recommended number of open files.
 const NOFILE_MIN: u64 = 65_536;
 
-/// Locked memory of each further ring.
+/// Locked memory of each additional ring.
 const MEMLOCK_BYTES_PER_RING: u64 = 2 << 20;
 
 /// Pages of socket buffers at full load: 540,000 were measured with a million clients.
 const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 
 /// All settings, in the order of `tuning/README.md`.
-pub(super) fn all(facts: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
+pub(super) fn all(host: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
     vec![
-        nofile(facts, clients, cores),
+        nofile(host, clients, cores),
         at_least(
-            facts,
+            host,
             "fs.file-max",
             clients + clients / 10 + 65_536,
             "every socket counts against the system-wide limit on open files",
         ),
-        memlock(facts, clients, cores),
-        io_uring(facts),
+        memlock(host, clients, cores),
+        io_uring(host),
         at_least(
-            facts,
+            host,
             "net.core.somaxconn",
             BACKLOG,
             "limits the accept queue; when it is full, connection attempts are dropped and \
              retried after a second",
         ),
         at_least(
-            facts,
+            host,
             "net.ipv4.tcp_max_syn_backlog",
             if clients > 100_000 { BACKLOG } else { 1_024 },
             "limits half-open connections during a reconnect storm; above it, SYN cookies are used",
         ),
         at_least(
-            facts,
+            host,
             "net.core.netdev_max_backlog",
             if clients > 100_000 { PACKETS } else { 1_000 },
             "limits the per-core queue of loopback and RPS packets; when it is full, packets are \
              dropped and retransmitted after 200 ms or more",
         ),
-        tcp_mem(facts, clients),
-        small_buffers(facts, "net.ipv4.tcp_rmem"),
-        small_buffers(facts, "net.ipv4.tcp_wmem"),
-        reserved(facts),
-        port_range(facts),
-        congestion(facts),
-        rp_filter(facts),
-        conntrack(facts, clients),
-        huge_pages(facts),
-        queues(facts, cores),
-        busy_poll(facts),
-        nodes(facts),
+        tcp_mem(host, clients),
+        small_buffers(host, "net.ipv4.tcp_rmem"),
+        small_buffers(host, "net.ipv4.tcp_wmem"),
+        reserved(host),
+        port_range(host),
+        congestion(host),
+        rp_filter(host),
+        conntrack(host, clients),
+        huge_pages(host),
+        queues(host, cores),
+        busy_poll(host),
+        numa_nodes(host),
     ]
 }
 
@@ -101,8 +101,8 @@ fn limit(value: u64) -> String {
     if value == u64::MAX { "unlimited".to_owned() } else { value.to_string() }
 }
 
-fn text(facts: &HostInfo, name: &str) -> String {
-    match facts.sysctl(name) {
+fn text(host: &HostInfo, name: &str) -> String {
+    match host.sysctl(name) {
         None => "unavailable".to_owned(),
         Some("") => "none".to_owned(),
         Some(value) => value.split_whitespace().collect::<Vec<_>>().join(" "),
@@ -123,11 +123,11 @@ fn unavailable(setting: &'static str) -> Row {
     )
 }
 
-fn at_least(facts: &HostInfo, name: &'static str, recommended: u64, why: &'static str) -> Row {
-    let Some(current) = facts.number(name) else { return unavailable(name) };
+fn at_least(host: &HostInfo, name: &'static str, recommended: u64, reason: &'static str) -> Row {
+    let Some(current) = host.number(name) else { return unavailable(name) };
     let command = format!("sysctl -w {name}={recommended}");
     Row {
-        reason: why,
+        reason,
         command,
         ..row(name, current.to_string(), format!(">= {recommended}"), current >= recommended)
     }
@@ -137,97 +137,92 @@ fn sockets_per_core(clients: u64, cores: u64) -> u64 {
     clients * UNEVEN_PERCENT / 100 / cores + 1
 }
 
-fn nofile(facts: &HostInfo, clients: u64, cores: u64) -> Row {
+fn nofile(host: &HostInfo, clients: u64, cores: u64) -> Row {
     let table = sockets_per_core(clients, cores).min(TABLE_MAX) + OWN_FILES;
-    let wanted = table.clamp(NOFILE_MIN, TABLE_MAX);
-    let is_good = facts.nofile >= wanted;
+    let needed = table.clamp(NOFILE_MIN, TABLE_MAX);
+    let is_good = host.nofile >= needed;
     Row {
         reason: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
              with a lower limit each core needs several rings and more system calls",
-        command: format!("ulimit -n {wanted}, or LimitNOFILE={wanted} in the unit"),
-        ..row("open files (ulimit -n)", limit(facts.nofile), format!(">= {wanted}"), is_good)
+        command: format!("ulimit -n {needed}, or LimitNOFILE={needed} in the unit"),
+        ..row("open files (ulimit -n)", limit(host.nofile), format!(">= {needed}"), is_good)
     }
 }
 
-fn memlock(facts: &HostInfo, clients: u64, cores: u64) -> Row {
-    let table = facts.nofile.saturating_sub(OWN_FILES).clamp(1, TABLE_MAX);
+fn memlock(host: &HostInfo, clients: u64, cores: u64) -> Row {
+    let table = host.nofile.saturating_sub(OWN_FILES).clamp(1, TABLE_MAX);
     let rings = cores * sockets_per_core(clients, cores).div_ceil(table);
-    let wanted = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
+    let needed = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
     let name = "locked memory (ulimit -l)";
-    if facts.ipc_lock {
+    if host.ipc_lock {
         return info_row(
             name,
             "CAP_IPC_LOCK".to_owned(),
             "any: the limit does not apply with CAP_IPC_LOCK",
         );
     }
-    let is_good = facts.memlock_bytes >= wanted;
+    let is_good = host.memlock_bytes >= needed;
     Row {
         reason: "io_uring memory counts against this limit; if it is too low, the server falls back \
              to epoll",
-        command: format!("LimitMEMLOCK={wanted} in the unit, or grant CAP_IPC_LOCK"),
-        ..row(name, limit(facts.memlock_bytes), format!(">= {wanted}"), is_good)
+        command: format!("LimitMEMLOCK={needed} in the unit, or grant CAP_IPC_LOCK"),
+        ..row(name, limit(host.memlock_bytes), format!(">= {needed}"), is_good)
     }
 }
 
-fn io_uring(facts: &HostInfo) -> Row {
+fn io_uring(host: &HostInfo) -> Row {
     let name = "kernel.io_uring_disabled";
-    let Some(now) = facts.number(name) else { return unavailable(name) };
+    let Some(current) = host.number(name) else { return unavailable(name) };
     Row {
         reason: "without io_uring the server falls back to epoll, which costs more CPU",
         command: format!("sysctl -w {name}=0"),
-        ..row(name, now.to_string(), "0", now == 0)
+        ..row(name, current.to_string(), "0", current == 0)
     }
 }
 
-fn tcp_mem(facts: &HostInfo, clients: u64) -> Row {
+fn tcp_mem(host: &HostInfo, clients: u64) -> Row {
     let name = "net.ipv4.tcp_mem";
-    let wanted = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
-    let now = facts.numbers(name);
-    let [_, pressure, _] = now[..] else { return unavailable(name) };
-    let (low, high) = (wanted * 3 / 4, wanted * 3 / 2);
+    let needed = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
+    let current = host.numbers(name);
+    let [_, pressure, _] = current[..] else { return unavailable(name) };
+    let (low, high) = (needed * 3 / 4, needed * 3 / 2);
     Row {
         reason: "pages for all socket buffers; above the second value the kernel shrinks windows, \
              above the third it drops packets",
-        command: format!("sysctl -w {name}=\"{low} {wanted} {high}\""),
-        ..row(name, text(facts, name), format!("second value >= {wanted}"), pressure >= wanted)
+        command: format!("sysctl -w {name}=\"{low} {needed} {high}\""),
+        ..row(name, text(host, name), format!("second value >= {needed}"), pressure >= needed)
     }
 }
 
 /// Checks the minimum and the initial size. The maximum does not matter, because an idle connection
 /// has no buffer.
-fn small_buffers(facts: &HostInfo, name: &'static str) -> Row {
-    let now = facts.numbers(name);
-    let [least, first, most] = now[..] else { return unavailable(name) };
-    let is_good = least <= 4_096 && first <= 131_072;
+fn small_buffers(host: &HostInfo, name: &'static str) -> Row {
+    let current = host.numbers(name);
+    let [min, initial, max] = current[..] else { return unavailable(name) };
+    let is_good = min <= 4_096 && initial <= 131_072;
     Row {
         reason: "the second value is a socket's initial buffer size; a larger one increases the \
              memory per active client",
-        command: format!("sysctl -w {name}=\"4096 {} {most}\"", first.min(131_072)),
-        ..row(name, text(facts, name), "first value <= 4096, second <= 131072", is_good)
+        command: format!("sysctl -w {name}=\"4096 {} {max}\"", initial.min(131_072)),
+        ..row(name, text(host, name), "first value <= 4096, second <= 131072", is_good)
     }
 }
 
-fn reserved(facts: &HostInfo) -> Row {
+fn reserved(host: &HostInfo) -> Row {
     let name = "net.ipv4.ip_local_reserved_ports";
-    let now = facts.sysctl(name).unwrap_or_default();
-    let spans: Vec<(u64, u64)> = now.split(',').filter_map(span).collect();
+    let current = host.sysctl(name).unwrap_or_default();
+    let spans: Vec<(u64, u64)> = current.split(',').filter_map(span).collect();
     let is_reserved = |port: &u64| spans.iter().any(|(low, high)| (low..=high).contains(&port));
-    let range = facts.numbers("net.ipv4.ip_local_port_range");
+    let range = host.numbers("net.ipv4.ip_local_port_range");
     let is_outside = |port: &u64| range.len() == 2 && !(range[0]..=range[1]).contains(port);
     let is_good = PORTS.iter().all(|port| is_reserved(port) || is_outside(port));
     let all = PORTS.map(|port| port.to_string()).join(",");
-    let kept = if now.is_empty() { all.clone() } else { format!("{now},{all}") };
+    let merged = if current.is_empty() { all.clone() } else { format!("{current},{all}") };
     Row {
         reason: "the ephemeral port range contains the server's ports; an outgoing connection may \
              occupy one during a restart",
-        command: format!("sysctl -w {name}={kept}"),
-        ..row(
-            name,
-            text(facts, name),
-            format!("{all}, if they are in ip_local_port_range"),
-            is_good,
-        )
+        command: format!("sysctl -w {name}={merged}"),
+        ..row(name, text(host, name), format!("{all}, if they are in ip_local_port_range"), is_good)
     }
 }
 
@@ -237,93 +232,93 @@ fn span(text: &str) -> Option<(u64, u64)> {
     Some((low.parse().ok()?, high.parse().ok()?))
 }
 
-fn port_range(facts: &HostInfo) -> Row {
+fn port_range(host: &HostInfo) -> Row {
     let name = "net.ipv4.ip_local_port_range";
-    info_row(name, text(facts, name), "any: only outgoing connections use ephemeral ports")
+    info_row(name, text(host, name), "any: only outgoing connections use ephemeral ports")
 }
 
-fn congestion(facts: &HostInfo) -> Row {
+fn congestion(host: &HostInfo) -> Row {
     let name = "net.ipv4.tcp_congestion_control";
-    let now = text(facts, name);
-    let offered = facts.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
+    let current = text(host, name);
+    let offered = host.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
     if !offered.split_whitespace().any(|known| known == "cubic") {
-        return info_row(name, now, "cubic, which this kernel does not offer");
+        return info_row(name, current, "cubic, which this kernel does not offer");
     }
-    let is_good = now != "bbr";
+    let is_good = current != "bbr";
     Row {
         reason: "bbr paces each small response with a timer; cubic served 10 % more requests on 1,000 \
              connections of one link",
         command: format!("sysctl -w {name}=cubic"),
-        ..row(name, now, "cubic within a data centre", is_good)
+        ..row(name, current, "cubic within a data centre", is_good)
     }
 }
 
-fn rp_filter(facts: &HostInfo) -> Row {
+fn rp_filter(host: &HostInfo) -> Row {
     let name = "net.ipv4.conf.all.rp_filter";
-    let Some(now) = facts.number(name) else { return unavailable(name) };
-    if now == 1 {
-        let wanted = "2 with asymmetric routing, otherwise any";
-        return info_row(name, now.to_string(), wanted);
+    let Some(current) = host.number(name) else { return unavailable(name) };
+    if current == 1 {
+        let advice = "2 with asymmetric routing, otherwise any";
+        return info_row(name, current.to_string(), advice);
     }
-    row(name, now.to_string(), "0 or 2", true)
+    row(name, current.to_string(), "0 or 2", true)
 }
 
-fn conntrack(facts: &HostInfo, clients: u64) -> Row {
+fn conntrack(host: &HostInfo, clients: u64) -> Row {
     let name = "net.netfilter.nf_conntrack_max";
-    let wanted = clients + clients / 5 + 65_536;
-    let (Some(now), Some(used)) =
-        (facts.number(name), facts.number("net.netfilter.nf_conntrack_count"))
+    let needed = clients + clients / 5 + 65_536;
+    let (Some(max), Some(used)) =
+        (host.number(name), host.number("net.netfilter.nf_conntrack_count"))
     else {
-        return info_row(name, text(facts, name), "no change: connection tracking is not loaded");
+        return info_row(name, text(host, name), "no change: connection tracking is not loaded");
     };
-    let shown = format!("{now} ({used} used)");
+    let current = format!("{max} ({used} used)");
     if used == 0 {
         // The module is loaded, but no rule uses it.
-        return info_row(name, shown, "no change: no connections are tracked");
+        return info_row(name, current, "no change: no connections are tracked");
     }
     Row {
         reason: "a full table drops new connections; not tracking these ports costs less than a \
               larger table",
-        command: format!("sysctl -w {name}={wanted}, or a notrack rule for the server's ports"),
-        ..row(name, shown, format!(">= {wanted}"), now >= wanted)
+        command: format!("sysctl -w {name}={needed}, or a notrack rule for the server's ports"),
+        ..row(name, current, format!(">= {needed}"), max >= needed)
     }
 }
 
-fn huge_pages(facts: &HostInfo) -> Row {
+fn huge_pages(host: &HostInfo) -> Row {
     let name = "transparent huge pages";
-    let wanted = "any: the server does not request huge pages";
-    info_row(name, facts.huge_pages.clone(), wanted)
+    let advice = "any: the server does not request huge pages";
+    info_row(name, host.huge_pages.clone(), advice)
 }
 
-fn queues(facts: &HostInfo, cores: u64) -> Row {
+fn queues(host: &HostInfo, cores: u64) -> Row {
     let name = "NIC receive queues";
-    let shown: Vec<_> =
-        facts.cards.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
-    let Some((card, _)) = facts.cards.iter().find(|(_, queues)| *queues < cores) else {
-        let now =
-            if shown.is_empty() { "no network interface".to_owned() } else { shown.join(", ") };
-        return info_row(name, now, "one per core, pinned as in tuning/cores");
+    let labels: Vec<_> =
+        host.cards.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
+    let Some((card, _)) = host.cards.iter().find(|(_, queues)| *queues < cores) else {
+        let current =
+            if labels.is_empty() { "no network interface".to_owned() } else { labels.join(", ") };
+        return info_row(name, current, "one per core, pinned as in tuning/cores");
     };
     let mask = (1u128 << cores.min(127)) - 1;
     let path = format!("/sys/class/net/{card}/queues/rx-0/rps_cpus");
     Row {
         command: format!("echo {mask:x} > {path}, or ethtool -L {card} combined {cores}"),
-        ..info_row(name, shown.join(", "), "one per core, or RPS over the server's cores")
+        ..info_row(name, labels.join(", "), "one per core, or RPS over the server's cores")
     }
 }
 
-fn busy_poll(facts: &HostInfo) -> Row {
+fn busy_poll(host: &HostInfo) -> Row {
     let name = "net.core.busy_read";
     info_row(
         name,
-        text(facts, name),
+        text(host, name),
         "0: busy polling does not help a core that serves many sockets",
     )
 }
 
-fn nodes(facts: &HostInfo) -> Row {
-    let wanted = if facts.nodes > 1 { "one node's cores: numactl -N 0 -m 0" } else { "1" };
-    info_row("NUMA nodes", facts.nodes.to_string(), wanted)
+fn numa_nodes(host: &HostInfo) -> Row {
+    let advice = if host.numa_nodes > 1 { "one node's cores: numactl -N 0 -m 0" } else { "1" };
+    info_row("NUMA nodes", host.numa_nodes.to_string(), advice)
 }
 
 #[cfg(test)]
@@ -332,11 +327,11 @@ mod tests {
 
     /// A host with the recommended settings for a million clients.
     fn tuned() -> HostInfo {
-        let mut facts = HostInfo {
+        let mut host = HostInfo {
             nofile: 1 << 20,
             memlock_bytes: 64 << 20,
             huge_pages: "madvise".into(),
-            nodes: 1,
+            numa_nodes: 1,
             cores: 2,
             ..HostInfo::default()
         };
@@ -358,13 +353,13 @@ mod tests {
             ("net.netfilter.nf_conntrack_max", "2000000"),
             ("net.netfilter.nf_conntrack_count", "5"),
         ] {
-            facts.set(name, value);
+            host.set(name, value);
         }
-        facts
+        host
     }
 
-    fn find_row(facts: &HostInfo, setting: &str) -> Row {
-        let rows = all(facts, 1_000_000, 2);
+    fn find_row(host: &HostInfo, setting: &str) -> Row {
+        let rows = all(host, 1_000_000, 2);
         rows.into_iter().find(|row| row.setting == setting).unwrap()
     }
 
@@ -389,9 +384,9 @@ mod tests {
             ("net.ipv4.tcp_congestion_control", "bbr", "=cubic"),
             ("net.netfilter.nf_conntrack_max", "262144", "max=1265536"),
         ] {
-            let mut facts = tuned();
-            facts.set(name, value);
-            let row = find_row(&facts, name);
+            let mut host = tuned();
+            host.set(name, value);
+            let row = find_row(&host, name);
             assert_eq!(row.status, SettingStatus::Change, "{row:?}");
             assert!(row.command.contains(command) && !row.reason.is_empty(), "{row:?}");
         }
@@ -399,36 +394,33 @@ mod tests {
 
     #[test]
     fn limits_scale_with_clients_and_cores() {
-        let mut facts = tuned();
-        facts.nofile = 20_000;
-        let row = find_row(&facts, "open files (ulimit -n)");
+        let mut host = tuned();
+        host.nofile = 20_000;
+        let row = find_row(&host, "open files (ulimit -n)");
         assert_eq!((row.status, row.recommended.as_str()), (SettingStatus::Change, ">= 550257"));
         // That requires 28 rings for each of the two cores.
-        let row = find_row(&facts, "locked memory (ulimit -l)");
+        let row = find_row(&host, "locked memory (ulimit -l)");
         assert_eq!(row.status, SettingStatus::Change, "{row:?}");
-        facts.ipc_lock = true;
-        assert_eq!(find_row(&facts, "locked memory (ulimit -l)").status, SettingStatus::Info);
-        let small = all(&facts, 10_000, 2);
+        host.ipc_lock = true;
+        assert_eq!(find_row(&host, "locked memory (ulimit -l)").status, SettingStatus::Info);
+        let small = all(&host, 10_000, 2);
         assert_eq!(small[0].recommended, ">= 65536");
     }
 
     #[test]
     fn inapplicable_settings_need_no_change() {
-        let mut facts = tuned();
-        facts.set("net.ipv4.ip_local_reserved_ports", "");
-        facts.set("net.ipv4.ip_local_port_range", "32768 60999");
-        assert_eq!(
-            find_row(&facts, "net.ipv4.ip_local_reserved_ports").status,
-            SettingStatus::Good
-        );
-        facts.set("net.netfilter.nf_conntrack_count", "0");
-        facts.set("net.netfilter.nf_conntrack_max", "1");
-        assert_eq!(find_row(&facts, "net.netfilter.nf_conntrack_max").status, SettingStatus::Info);
-        facts.set("net.ipv4.tcp_available_congestion_control", "reno bbr");
-        facts.set("net.ipv4.tcp_congestion_control", "bbr");
-        assert_eq!(find_row(&facts, "net.ipv4.tcp_congestion_control").status, SettingStatus::Info);
-        facts.cards = vec![("eth0".into(), 1)];
-        let row = find_row(&facts, "NIC receive queues");
+        let mut host = tuned();
+        host.set("net.ipv4.ip_local_reserved_ports", "");
+        host.set("net.ipv4.ip_local_port_range", "32768 60999");
+        assert_eq!(find_row(&host, "net.ipv4.ip_local_reserved_ports").status, SettingStatus::Good);
+        host.set("net.netfilter.nf_conntrack_count", "0");
+        host.set("net.netfilter.nf_conntrack_max", "1");
+        assert_eq!(find_row(&host, "net.netfilter.nf_conntrack_max").status, SettingStatus::Info);
+        host.set("net.ipv4.tcp_available_congestion_control", "reno bbr");
+        host.set("net.ipv4.tcp_congestion_control", "bbr");
+        assert_eq!(find_row(&host, "net.ipv4.tcp_congestion_control").status, SettingStatus::Info);
+        host.cards = vec![("eth0".into(), 1)];
+        let row = find_row(&host, "NIC receive queues");
         assert!(row.command.starts_with("echo 3 > /sys/class/net/eth0"), "{row:?}");
         assert_eq!(
             all(&HostInfo::default(), 1, 1)[4].status,

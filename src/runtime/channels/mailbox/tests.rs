@@ -74,19 +74,19 @@ fn a_busy_core_does_not_use_the_capacity_of_others() {
 #[test]
 fn only_active_channels_are_reported() {
     let mut ports = mesh(64, SIZES);
-    let room = |port: &mut Port<u32, u64>| {
+    let capacity = |port: &mut Port<u32, u64>| {
         let mut reported = Vec::new();
-        port.report_reply_capacity(|core, room| reported.push((core.0, room)));
+        port.report_reply_capacity(|core, capacity| reported.push((core.0, capacity)));
         reported
     };
-    assert_eq!(room(&mut ports[0]), (1..64).map(|core| (core, 6)).collect::<Vec<_>>());
-    assert_eq!(room(&mut ports[0]), []);
+    assert_eq!(capacity(&mut ports[0]), (1..64).map(|core| (core, 6)).collect::<Vec<_>>());
+    assert_eq!(capacity(&mut ports[0]), []);
     ports[0].send_reply(Core(9), 1).unwrap();
-    assert_eq!(room(&mut ports[0]), [(9, 5)]);
-    assert_eq!(room(&mut ports[0]), [(9, 5)]);
+    assert_eq!(capacity(&mut ports[0]), [(9, 5)]);
+    assert_eq!(capacity(&mut ports[0]), [(9, 5)]);
     drained(&mut ports[9], 1);
-    assert_eq!(room(&mut ports[0]), [(9, 6)]);
-    assert_eq!(room(&mut ports[0]), []);
+    assert_eq!(capacity(&mut ports[0]), [(9, 6)]);
+    assert_eq!(capacity(&mut ports[0]), []);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Accepts connections: all that wait, each into the most recently freed slot.
+//! Accepts pending connections, each into the most recently freed slot.
 
 use super::{Engine, SOCKET_EVENTS, source};
 use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT};
@@ -12,13 +12,13 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
 /// A descriptor that can be closed to make room for another.
-pub(super) fn spare() -> Option<OwnedFd> {
+pub(super) fn open_reserve_fd() -> Option<OwnedFd> {
     File::open("/dev/null").ok().map(OwnedFd::from)
 }
 
 impl Engine {
-    /// Accepts what waits at a listener, a bounded number at a time. The kernel reports the
-    /// listener again if more wait.
+    /// Accepts a bounded number of pending connections. The kernel reports the listener again if
+    /// more are pending.
     pub(super) fn accept(&mut self, listener: usize, handler: &mut impl Handler) {
         for _ in 0..ACCEPTS_IN_FLIGHT {
             let Some(listener) = self.listeners.get(listener) else { return };
@@ -33,20 +33,20 @@ impl Engine {
                     self.register(fd, peer, handler);
                 }
                 Err(Errno::AGAIN) => return,
-                Err(Errno::MFILE | Errno::NFILE) if self.spare.take().is_some() => {
+                Err(Errno::MFILE | Errno::NFILE) if self.reserve_fd.take().is_some() => {
                     // Use the freed descriptor to accept and close the connection, so that the
                     // client does not hang in the backlog.
-                    let refused = acceptfrom_with(&listener.fd, flags);
-                    self.sends.counters.rejected += u64::from(refused.is_ok());
-                    drop(refused);
-                    self.spare = spare();
+                    let rejected = acceptfrom_with(&listener.fd, flags);
+                    self.sends.counters.rejected += u64::from(rejected.is_ok());
+                    drop(rejected);
+                    self.reserve_fd = open_reserve_fd();
                 }
                 Err(error) => {
                     self.sends.counters.accept_errors += 1;
                     if matches!(error, Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS) {
                         // The host lacks resources: an immediate retry would spin.
                         self.accept_retry_ms = self.sends.now_ms + ACCEPT_RETRY_MS;
-                        self.listen_for(EventFlags::empty());
+                        self.set_listener_events(EventFlags::empty());
                         return;
                     }
                 }
@@ -58,11 +58,11 @@ impl Engine {
     pub(super) fn resume_accepting(&mut self) {
         if self.accept_retry_ms > 0 && self.sends.now_ms >= self.accept_retry_ms {
             self.accept_retry_ms = 0;
-            self.listen_for(EventFlags::IN);
+            self.set_listener_events(EventFlags::IN);
         }
     }
 
-    fn listen_for(&self, flags: EventFlags) {
+    fn set_listener_events(&self, flags: EventFlags) {
         for (number, listener) in self.listeners.iter().enumerate() {
             let data = EventData::new_u64(source::LISTENER + number as u64);
             // Cannot fail: the listener is registered, and no memory is needed.

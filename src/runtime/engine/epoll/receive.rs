@@ -7,13 +7,13 @@ use crate::engine::{CloseCause, Handler, Socket};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv, sockopt};
 
-/// Receives in a row from one socket, before other sockets are served.
-const RECEIVES_IN_A_ROW: usize = 4;
+/// Consecutive receives from one socket before other sockets are served.
+const RECEIVE_BURST_MAX: usize = 4;
 
 impl Engine {
     /// Reads what a socket has, up to a bound; the rest follows in the next turn.
     pub(super) fn receive(&mut self, socket: Socket, handler: &mut impl Handler) {
-        for _ in 0..RECEIVES_IN_A_ROW {
+        for _ in 0..RECEIVE_BURST_MAX {
             let Some(entry) = self.sends.table.get(socket) else { return };
             if !entry.receiving {
                 return;
@@ -41,9 +41,9 @@ impl Engine {
     fn receive_ended(&mut self, socket: Socket, error: Option<Errno>) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
-        let (state, deaf) = (entry.state, entry.write_failed);
+        let (state, write_failed) = (entry.state, entry.write_failed);
         let cause = match error {
-            _ if deaf => CloseCause::Reset,
+            _ if write_failed => CloseCause::Reset,
             None => CloseCause::PeerClosed,
             Some(Errno::CONNRESET | Errno::PIPE) => CloseCause::Reset,
             Some(Errno::TIMEDOUT | Errno::HOSTUNREACH | Errno::NETUNREACH) => CloseCause::TimedOut,
@@ -62,15 +62,15 @@ impl Engine {
     }
 
     pub(super) fn flush_quick_acks(&mut self) {
-        let mut hurried = std::mem::take(&mut self.sends.quick_acks);
-        for socket in hurried.drain(..) {
+        let mut sockets = std::mem::take(&mut self.sends.quick_acks);
+        for socket in sockets.drain(..) {
             if self.sends.table.open_entry(socket).is_none() {
                 continue;
             }
             self.sends.counters.quick_acks += 1;
             let set = self.descriptor(socket).map(|fd| sockopt::set_tcp_quickack(fd, true));
-            self.sends.counters.quick_acks_refused += u64::from(!matches!(set, Some(Ok(()))));
+            self.sends.counters.quick_acks_failed += u64::from(!matches!(set, Some(Ok(()))));
         }
-        self.sends.quick_acks = hurried;
+        self.sends.quick_acks = sockets;
     }
 }

@@ -12,7 +12,7 @@ use rustix::net::{SendFlags, send};
 const LATE_NOTIFY_BYTES: usize = 4 * 1_024;
 
 /// Capacity, in sockets, up to which the list of a busy turn is kept for the next.
-const LISTED_KEPT: usize = 4_096;
+const LISTED_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
     /// Sends the queued bytes of each listed socket that is writable.
@@ -24,12 +24,11 @@ impl Engine {
                 self.start_send(socket);
             }
         }
-        if listed.capacity() <= LISTED_KEPT {
+        if listed.capacity() <= LISTED_CAPACITY_MAX {
             self.sends.listed = listed;
         }
     }
 
-    /// The socket is writable again.
     pub(super) fn on_writable(&mut self, socket: Socket) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         if std::mem::take(&mut entry.sending) {
@@ -45,11 +44,11 @@ impl Engine {
         }
         let (state, outbox) = (entry.state, entry.outbox);
         let Some(Some(fd)) = self.descriptors.get(socket.slot as usize) else { return };
-        let mut taken = 0;
+        let mut written = 0;
         while let Some(rest) = sends.outboxes.next_chunk(outbox) {
             match send(fd, rest, SendFlags::NOSIGNAL | SendFlags::DONTWAIT) {
                 Ok(bytes) => {
-                    taken += bytes;
+                    written += bytes;
                     sends.counters.sends += 1;
                     sends.counters.sent_bytes += bytes as u64;
                     sends.outboxes.record_sent(outbox, bytes);
@@ -68,8 +67,8 @@ impl Engine {
             sends.table.get(socket).expect("seen above").outbox = NO_OUTBOX;
         }
         match state {
-            State::Open if taken > 0 => {
-                self.is_sent_awaited |= taken > LATE_NOTIFY_BYTES;
+            State::Open if written > 0 => {
+                self.is_sent_awaited |= written > LATE_NOTIFY_BYTES;
                 self.sent.push((socket, backlog));
             }
             State::Open => {}

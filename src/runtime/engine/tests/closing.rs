@@ -30,8 +30,8 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
         stream.shutdown(Shutdown::Write).unwrap();
         clients.push((stream, socket, bytes));
     }
-    bed.until("all ended", |_, record| record.live.is_empty());
-    bed.until("all slots free", |engine, _| engine.occupied() == 0);
+    bed.run_until("all ended", |_, record| record.live.is_empty());
+    bed.run_until("all slots free", |engine, _| engine.occupied() == 0);
     for (mut stream, socket, bytes) in clients {
         assert_eq!(bed.seen(socket).closed, Some(CloseCause::PeerClosed));
         assert!(bed.seen(socket).bytes == bytes);
@@ -46,9 +46,9 @@ fn peer_reset_is_reported(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let (stream, socket) = bed.pair();
     reset(stream);
-    bed.until("ended", |_, record| record.seen[&socket].closed.is_some());
+    bed.run_until("ended", |_, record| record.seen[&socket].closed.is_some());
     assert_eq!(bed.seen(socket).closed, Some(CloseCause::Reset));
-    bed.until("free", |engine, _| engine.occupied() == 0);
+    bed.run_until("free", |engine, _| engine.occupied() == 0);
 }
 
 fn a_reset_while_a_send_is_under_way_ends_once(kind: Kind) {
@@ -56,15 +56,15 @@ fn a_reset_while_a_send_is_under_way_ends_once(kind: Kind) {
     for _ in 0..50 {
         let (stream, socket) = bed.pair();
         bed.engine.sends().send(socket, &vec![1; 6_000_000]);
-        bed.until("under way", |engine, _| engine.sends().table.get(socket).unwrap().sending);
+        bed.run_until("under way", |engine, _| engine.sends().table.get(socket).unwrap().sending);
         reset(stream);
-        bed.until("ended", |_, record| record.seen[&socket].closed.is_some());
+        bed.run_until("ended", |_, record| record.seen[&socket].closed.is_some());
         // The kernel reports a reset once, to the send or to the receive. If the send got it, the
         // receive sees an EOF.
-        let why = bed.seen(socket).closed;
-        assert!(matches!(why, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{why:?}");
+        let cause = bed.seen(socket).closed;
+        assert!(matches!(cause, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{cause:?}");
     }
-    bed.until("all free", |engine, _| engine.occupied() == 0);
+    bed.run_until("all free", |engine, _| engine.occupied() == 0);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
@@ -77,15 +77,15 @@ fn graceful_close_delivers_the_last_response(kind: Kind) {
     }));
     let (mut stream, socket) = bed.pair();
     stream.write_all(b"first").unwrap();
-    bed.until("told", |_, record| record.seen[&socket].closed.is_some());
+    bed.run_until("told", |_, record| record.seen[&socket].closed.is_some());
     assert_eq!(bed.seen(socket).closed, Some(CloseCause::Requested));
-    // Bytes that arrive after the close must not cause a reset that destroys the answer.
+    // Bytes that arrive after the close must not cause a reset that destroys the response.
     stream.write_all(&[1; 10_000]).unwrap();
-    let client = peer(move || {
+    let client = spawn_peer(move || {
         let mut back = Vec::new();
         stream.read_to_end(&mut back).map(|_| back)
     });
-    bed.until("free", |engine, _| engine.occupied() == 0);
+    bed.run_until("free", |engine, _| engine.occupied() == 0);
     assert!(client.join().unwrap().unwrap() == [9; 500_000]);
     assert_eq!(bed.seen(socket).bytes, b"first");
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 0);
@@ -95,17 +95,19 @@ fn ignored_graceful_close_times_out(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     // One peer reads but never closes; the other does not even read.
     let (stream, socket) = bed.pair();
-    let (_deaf, deaf_socket) = bed.pair();
-    bed.engine.sends().send(deaf_socket, &vec![1; 10_000_000]);
-    bed.until("under way", |engine, _| engine.sends().table.get(deaf_socket).unwrap().sending);
+    let (_deaf, stalled_socket) = bed.pair();
+    bed.engine.sends().send(stalled_socket, &vec![1; 10_000_000]);
+    bed.run_until("under way", |engine, _| {
+        engine.sends().table.get(stalled_socket).unwrap().sending
+    });
     bed.engine.sends().close(socket, Closing::AfterQueued);
-    bed.engine.sends().close(deaf_socket, Closing::AfterQueued);
-    bed.until("told", |_, record| record.live.is_empty());
+    bed.engine.sends().close(stalled_socket, Closing::AfterQueued);
+    bed.run_until("told", |_, record| record.live.is_empty());
     let read = (&stream).read(&mut [0; 1]).unwrap();
     assert_eq!(read, 0, "FIN came");
     assert_eq!(bed.engine.occupied(), 2, "but theirs is awaited");
     bed.ahead_ms += limits::LINGER_MS;
-    bed.until("cut off", |engine, _| engine.occupied() == 0);
+    bed.run_until("cut off", |engine, _| engine.occupied() == 0);
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 2);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
@@ -114,7 +116,7 @@ fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let (_stream, socket) = bed.pair();
     bed.engine.sends().close(socket, Closing::AfterQueued);
-    bed.until("told", |_, record| record.live.is_empty());
+    bed.run_until("told", |_, record| record.live.is_empty());
     // Nothing else happens: only the timer can end this sleep.
     let start = now();
     while bed.engine.occupied() > 0 {
@@ -133,9 +135,9 @@ fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
         let (mut stream, socket) = bed.pair();
         bed.engine.sends().close(socket, Closing::Immediately);
         bed.engine.sends().close(socket, Closing::AfterQueued);
-        bed.until("told", |_, record| record.seen[&socket].closed.is_some());
+        bed.run_until("told", |_, record| record.seen[&socket].closed.is_some());
         assert_eq!(bed.seen(socket).closed, Some(CloseCause::Requested));
-        bed.until("free", |engine, _| engine.occupied() == 0);
+        bed.run_until("free", |engine, _| engine.occupied() == 0);
         assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
     }
 }

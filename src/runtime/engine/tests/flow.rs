@@ -10,13 +10,13 @@ fn large_message_is_echoed_intact(kind: Kind) {
         (0..3_000_000_u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
     let (mut reader, mut writer) = (stream.try_clone().unwrap(), stream);
     let sent = bytes.clone();
-    let writing = peer(move || writer.write_all(&sent).map(|()| writer));
+    let writing = spawn_peer(move || writer.write_all(&sent).map(|()| writer));
     let length = bytes.len();
-    let reading = peer(move || {
+    let reading = spawn_peer(move || {
         let mut back = vec![0; length];
         reader.read_exact(&mut back).map(|()| back)
     });
-    bed.until("echoed", |engine, _| engine.sends().counters.sent_bytes == length as u64);
+    bed.run_until("echoed", |engine, _| engine.sends().counters.sent_bytes == length as u64);
     let _open = writing.join().unwrap().unwrap();
     assert!(reading.join().unwrap().unwrap() == bytes);
     assert!(bed.seen(socket).bytes == bytes);
@@ -31,7 +31,7 @@ fn writes_of_one_turn_are_coalesced(kind: Kind) {
         bed.engine.sends().send(socket, &i.to_be_bytes());
     }
     assert_eq!(bed.engine.sends().outstanding_bytes(), 2_000);
-    bed.until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
+    bed.run_until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
     assert_eq!(bed.engine.sends().counters().sends - before, 1);
     assert_eq!(bed.seen(socket).backlog, Some(0));
     let mut back = vec![0; 2_000];
@@ -45,9 +45,9 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     let mut bed = Harness::new(&config);
     let (mut stream, socket) = bed.pair();
     let (mut other, other_socket) = bed.pair();
-    let piece = vec![7; 100_000];
+    let chunk = vec![7; 100_000];
     let mut last = 0;
-    bed.until("ended", |engine, _| match engine.sends().send(socket, &piece) {
+    bed.run_until("ended", |engine, _| match engine.sends().send(socket, &chunk) {
         Some(backlog) => {
             assert!(backlog <= 1_000_000);
             last = backlog;
@@ -56,16 +56,16 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
         None => true,
     });
     assert!(last > 800_000, "the bound is in bytes: {last}");
-    bed.until("told", |_, record| record.seen[&socket].closed.is_some());
+    bed.run_until("told", |_, record| record.seen[&socket].closed.is_some());
     assert_eq!(bed.seen(socket).closed, Some(CloseCause::BacklogFull));
-    bed.until("gone", |engine, _| engine.occupied() == 1);
+    bed.run_until("gone", |engine, _| engine.occupied() == 1);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
     assert_eq!(bed.engine.sends().counters().closed_backlog_full, 1);
     bed.engine.sends().send(other_socket, b"unharmed");
-    bed.until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
-    let mut answer = [0; 8];
-    other.read_exact(&mut answer).unwrap();
-    assert_eq!(&answer, b"unharmed");
+    bed.run_until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
+    let mut reply = [0; 8];
+    other.read_exact(&mut reply).unwrap();
+    assert_eq!(&reply, b"unharmed");
     // A reset, so that the kernel does not keep what the client did not read.
     let ended = stream.read_to_end(&mut Vec::new());
     assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
@@ -83,18 +83,18 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     }
     assert!(bed.engine.sends().backlog(socket) > 0);
     let expected = bytes.clone();
-    let reading = peer(move || {
+    let reading = spawn_peer(move || {
         let mut back = vec![0; expected.len()];
         stream.read_exact(&mut back).map(|()| back == expected)
     });
-    bed.until("drained", |engine, _| engine.sends().backlog(socket) == 0);
+    bed.run_until("drained", |engine, _| engine.sends().backlog(socket) == 0);
     assert!(reading.join().unwrap().unwrap());
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
 /// A send that blocks repeatedly must not be moved to a kernel worker thread.
 #[test]
-fn a_slow_reader_takes_no_kernel_thread() {
+fn slow_reader_starts_no_kernel_worker() {
     let mut bed = Harness::small(Kind::IoUring, 10);
     for listener in &bed.engine.uring().listeners {
         // Accepted sockets inherit the small buffer, so the send blocks every few kilobytes.
@@ -104,7 +104,7 @@ fn a_slow_reader_takes_no_kernel_thread() {
     set_socket_recv_buffer_size(&stream, 16_384).unwrap();
     let bytes = vec![7; 12_000_000];
     bed.engine.sends().send(socket, &bytes);
-    let reading = peer(move || {
+    let reading = spawn_peer(move || {
         let mut left = bytes.len();
         while left > 0 {
             // Slower than loopback, so that each window is waited for.
@@ -112,7 +112,7 @@ fn a_slow_reader_takes_no_kernel_thread() {
             left -= stream.read(&mut [0; 4_096]).unwrap();
         }
     });
-    bed.until("all sent", |engine, _| engine.sends().backlog(socket) == 0);
+    bed.run_until("all sent", |engine, _| engine.sends().backlog(socket) == 0);
     reading.join().unwrap();
     let worker = format!("iou-wrk-{}", rustix::thread::gettid());
     let names = std::fs::read_dir("/proc/self/task").unwrap().flatten();
@@ -122,7 +122,7 @@ fn a_slow_reader_takes_no_kernel_thread() {
 }
 
 #[test]
-fn without_a_free_buffer_receives_are_armed_again_and_nothing_is_lost() {
+fn receive_is_rearmed_after_buffer_exhaustion() {
     let kind = Kind::IoUring;
     let config = Config { receive_buffers: 4, receive_buffer_bytes: 64, ..config_for(kind) };
     let mut bed = Harness::new(&config);
@@ -131,17 +131,17 @@ fn without_a_free_buffer_receives_are_armed_again_and_nothing_is_lost() {
     for (stream, _) in &mut pairs {
         stream.write_all(&bytes).unwrap();
     }
-    bed.until("all in", |_, record| {
+    bed.run_until("all in", |_, record| {
         record.seen.values().all(|seen| seen.bytes.len() == bytes.len())
     });
     assert!(bed.record.seen.values().all(|seen| seen.bytes == bytes));
-    assert!(bed.engine.sends().counters().receive_buffers_short > 0, "the test tests nothing");
+    assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "the test tests nothing");
 }
 
 /// Input on many sockets at once: each receive may fail a few times, not once for every buffer that
 /// others get.
 #[test]
-fn a_burst_on_many_sockets_does_not_start_all_receives_for_each_buffer() {
+fn input_burst_causes_linear_receive_retries() {
     let sockets = 400;
     let config = Config { receive_buffers: 8, ..config_for(Kind::IoUring) };
     let mut bed = Harness::new(&config);
@@ -150,10 +150,10 @@ fn a_burst_on_many_sockets_does_not_start_all_receives_for_each_buffer() {
         for (stream, _) in &mut pairs {
             stream.write_all(b"ping").unwrap();
         }
-        bed.until("all in", |_, record| record.seen.values().all(|seen| seen.chunks == round));
+        bed.run_until("all in", |_, record| record.seen.values().all(|seen| seen.chunks == round));
     }
-    let short = bed.engine.sends().counters().receive_buffers_short;
-    assert!((1..=3 * 2 * sockets).contains(&short), "{short} receives without a buffer");
+    let misses = bed.engine.sends().counters().receive_buffer_misses;
+    assert!((1..=3 * 2 * sockets).contains(&misses), "{misses} receives without a buffer");
 }
 
 fn quick_acknowledgements_are_taken_by_the_kernel(kind: Kind) {
@@ -161,11 +161,11 @@ fn quick_acknowledgements_are_taken_by_the_kernel(kind: Kind) {
     bed.record.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
     let (mut stream, socket) = bed.pair();
     stream.write_all(b"half a request").unwrap();
-    bed.until("heard", |_, record| record.seen[&socket].chunks == 1);
-    bed.until("asked", |engine, _| !engine.sends().has_work());
-    bed.until("answered by the kernel", |_, _| true);
+    bed.run_until("heard", |_, record| record.seen[&socket].chunks == 1);
+    bed.run_until("asked", |engine, _| !engine.sends().has_work());
+    bed.run_until("answered by the kernel", |_, _| true);
     let counters = *bed.engine.sends().counters();
-    assert_eq!((counters.quick_acks, counters.quick_acks_refused), (1, 0));
+    assert_eq!((counters.quick_acks, counters.quick_acks_failed), (1, 0));
 }
 
 /// A peer without TCP_NODELAY holds back its second small write until the first is acknowledged.
@@ -182,7 +182,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
     }));
     let (mut stream, socket) = bed.pair();
     stream.set_nodelay(false).unwrap();
-    let client = peer(move || {
+    let client = spawn_peer(move || {
         let mut took = Vec::new();
         for _ in 0..rounds {
             let start = now();
@@ -193,8 +193,8 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
         }
         (took, stream)
     });
-    bed.until("all answered", |_, record| record.seen[&socket].bytes.len() == 2 * rounds);
-    bed.until("all sent", |engine, _| engine.sends().outstanding_bytes() == 0);
+    bed.run_until("all answered", |_, record| record.seen[&socket].bytes.len() == 2 * rounds);
+    bed.run_until("all sent", |engine, _| engine.sends().outstanding_bytes() == 0);
     let (took, _stream) = client.join().unwrap();
     // The kernel acknowledges the first segments immediately. After those, a delayed
     // acknowledgement would add 40 ms to every round.
@@ -204,7 +204,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
 
 /// Each wake-up source has one pending poll request, however often the core sleeps.
 #[test]
-fn sleeps_leave_no_requests_behind() {
+fn sleeping_does_not_accumulate_poll_requests() {
     let kind = Kind::IoUring;
     let mut bed = Harness::echo(kind);
     let (tasks, _news) = std::os::unix::net::UnixStream::pair().unwrap();

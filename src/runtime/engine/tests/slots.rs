@@ -6,7 +6,7 @@ use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SPARE_SLOTS_MAX};
 fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
     let mut bed = Harness::small(kind, 1_000);
     let streams: Vec<_> = (0..400).map(|_| bed.connect()).collect();
-    bed.until("400 accepted", |_, record| record.order.len() == 400);
+    bed.run_until("400 accepted", |_, record| record.order.len() == 400);
     let mut seen: Vec<_> = bed.record.seen.values().map(|seen| seen.peer.unwrap()).collect();
     let mut expected: Vec<_> = streams.iter().map(|s| s.local_addr().unwrap()).collect();
     seen.sort();
@@ -17,19 +17,19 @@ fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
 fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let mut held: Vec<_> = (0..10).map(|_| bed.pair().0).collect();
-    let mut refused: Vec<_> = (0..100).map(|_| bed.connect()).collect();
-    bed.until("100 turned away", |engine, _| engine.sends().counters.rejected == 100);
-    bed.until("their slots free", |engine, _| engine.occupied() == 10);
-    for stream in &mut refused {
+    let mut rejected: Vec<_> = (0..100).map(|_| bed.connect()).collect();
+    bed.run_until("100 turned away", |engine, _| engine.sends().counters.rejected == 100);
+    bed.run_until("their slots free", |engine, _| engine.occupied() == 10);
+    for stream in &mut rejected {
         let ended = stream.read(&mut [0; 1]).map_err(|error| error.kind());
         assert!(matches!(ended, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{ended:?}");
     }
     assert_eq!(bed.record.order.len(), 10);
     held.pop();
-    bed.until("one left", |_, record| record.live.len() == 9);
+    bed.run_until("one left", |_, record| record.live.len() == 9);
     let (mut stream, socket) = bed.pair();
     stream.write_all(b"hello").unwrap();
-    bed.until("heard", |_, record| record.seen[&socket].bytes == b"hello");
+    bed.run_until("heard", |_, record| record.seen[&socket].bytes == b"hello");
     assert_eq!(bed.engine.connections(), 10);
 }
 
@@ -45,27 +45,27 @@ fn rings_are_added_before_connections_are_rejected() {
     for (stream, _) in &mut pairs {
         stream.write_all(b"x").unwrap();
     }
-    bed.until("all heard", |_, record| record.seen.values().all(|seen| seen.bytes == b"x"));
+    bed.run_until("all heard", |_, record| record.seen.values().all(|seen| seen.bytes == b"x"));
     let _over = bed.connect();
-    bed.until("turned away", |engine, _| engine.sends().counters.rejected == 1);
+    bed.run_until("turned away", |engine, _| engine.sends().counters.rejected == 1);
     // The first ring has a free slot, but accepts are pending on another one.
     drop(pairs.remove(0));
-    bed.until("left", |_, record| record.live.len() == 59);
+    bed.run_until("left", |_, record| record.live.len() == 59);
     let (mut stream, socket) = bed.pair();
     stream.write_all(b"y").unwrap();
-    bed.until("heard", |_, record| record.seen[&socket].bytes == b"y");
+    bed.run_until("heard", |_, record| record.seen[&socket].bytes == b"y");
 }
 
 /// Input on any ring wakes a sleeping core at once, not when its timeout ends.
 #[test]
-fn every_ring_ends_a_sleep() {
+fn input_on_any_ring_wakes_the_core() {
     let kind = Kind::IoUring;
     let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let pairs: Vec<_> = (0..60).map(|_| bed.pair()).collect();
     assert_eq!(bed.engine.uring().ring_count(), 3);
     for (at, (mut stream, socket)) in pairs.into_iter().enumerate() {
-        let writing = peer(move || stream.write_all(b"x").map(|()| stream));
+        let writing = spawn_peer(move || stream.write_all(b"x").map(|()| stream));
         let start = now();
         while bed.seen(socket).bytes.is_empty() {
             bed.engine.wait(bed.now_ms(), Some(TIMEOUT));
@@ -79,14 +79,14 @@ fn every_ring_ends_a_sleep() {
 fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
     let core_waker = event_fd().unwrap();
     let mut engine = Engine::new(&config_for(kind), &core_waker).unwrap();
-    let (tasks, mut news) = std::os::unix::net::UnixStream::pair().unwrap();
+    let (tasks, mut writer) = std::os::unix::net::UnixStream::pair().unwrap();
     engine.watch_tasks(tasks.try_clone().unwrap().into()).unwrap();
-    let (mut record, start) = (Record::default(), now());
+    let (mut record, start) = (Recorder::default(), now());
     for _ in 0..100 {
         rustix::io::write(&core_waker, &1_u64.to_ne_bytes()).unwrap();
         engine.wait(0, Some(TIMEOUT));
         while engine.turn(0, &mut record).events > 0 {}
-        news.write_all(b"x").unwrap();
+        writer.write_all(b"x").unwrap();
         engine.wait(0, Some(TIMEOUT));
         assert!(engine.turn(0, &mut record).tasks, "told which");
         assert_eq!((&tasks).read(&mut [0; 8]).unwrap(), 1);
@@ -102,7 +102,7 @@ fn connection_churn_keeps_slots_dense(kind: Kind) {
         let crowd: Vec<_> = (0..50).map(|_| bed.pair()).collect();
         highest = crowd.iter().map(|(_, socket)| socket.slot).fold(highest, u32::max);
         drop(crowd);
-        bed.until("left", |_, record| record.live.len() == 1);
+        bed.run_until("left", |_, record| record.live.len() == 1);
     }
     assert!(bed.engine.sends().counters.accepted > 3_000);
     let bound = 51 + SPARE_SLOTS_MAX + ACCEPTS_IN_FLIGHT as u32;
@@ -122,16 +122,16 @@ fn slots_are_reused_and_old_sockets_do_nothing(kind: Kind) {
             bed.engine.sends().quick_ack(former);
         }
         assert_eq!(bed.engine.sends().send(socket, &round.to_be_bytes()), Some(4));
-        bed.until("left", |engine, _| {
+        bed.run_until("left", |engine, _| {
             engine.sends().counters.sent_bytes == u64::from(round + 1) * 4
         });
-        let mut answer = [0; 4];
-        stream.read_exact(&mut answer).unwrap();
-        assert_eq!(u32::from_be_bytes(answer), round);
+        let mut reply = [0; 4];
+        stream.read_exact(&mut reply).unwrap();
+        assert_eq!(u32::from_be_bytes(reply), round);
         old.push(socket);
         old = old.split_off(old.len().saturating_sub(3));
         drop(stream);
-        bed.until("gone", |_, record| record.live.is_empty());
+        bed.run_until("gone", |_, record| record.live.is_empty());
     }
     assert_eq!(bed.engine.sends().counters.closed, 200);
     assert!(bed.record.order.iter().all(|socket| socket.slot < 66));
@@ -143,7 +143,7 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], v4.port()));
     assert_eq!(engine.listen(&[v6]).unwrap(), [v6]);
     let mut bed =
-        Harness { engine, record: Record::default(), address: v6, start: now(), ahead_ms: 0 };
+        Harness { engine, record: Recorder::default(), address: v6, start: now(), ahead_ms: 0 };
     let (stream, socket) = bed.pair();
     assert_eq!(bed.seen(socket).peer, Some(stream.local_addr().unwrap()));
     assert!(stream.local_addr().unwrap().is_ipv6());
@@ -151,21 +151,21 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
     let (stream, socket) = bed.pair();
     assert_eq!(bed.seen(socket).peer, Some(stream.local_addr().unwrap()));
     // A second process of the same user must not be able to share the port.
-    let refused = check_free(v4).unwrap_err().to_string();
-    assert!(refused.contains("another process"), "{refused}");
+    let error = check_free(v4).unwrap_err().to_string();
+    assert!(error.contains("another process"), "{error}");
 }
 
 fn stop_accepting_keeps_existing_connections(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let (mut stream, _) = bed.pair();
     bed.engine.stop_accepting();
-    bed.until("accepts cancelled", |engine, _| !engine.is_accepting());
+    bed.run_until("accepts cancelled", |engine, _| !engine.is_accepting());
     assert!(TcpStream::connect(bed.address).is_err());
     stream.write_all(b"still here").unwrap();
-    bed.until("answered", |engine, _| engine.sends().counters.sent_bytes == 10);
-    let mut answer = [0; 10];
-    stream.read_exact(&mut answer).unwrap();
-    assert_eq!(&answer, b"still here");
+    bed.run_until("answered", |engine, _| engine.sends().counters.sent_bytes == 10);
+    let mut reply = [0; 10];
+    stream.read_exact(&mut reply).unwrap();
+    assert_eq!(&reply, b"still here");
 }
 
 on_both_engines!(

@@ -31,13 +31,13 @@ impl Engine {
         for ring in &mut self.rings {
             ring.keep_dense(self.ring_slots);
         }
-        let (chosen, room) = self.accepting_ring();
+        let (chosen, free_slots) = self.accepting_ring();
         for ring in 0..self.rings.len() {
             if ring != chosen {
                 self.cancel_accepts(ring);
             }
         }
-        let target = ACCEPTS_IN_FLIGHT.min(room as usize);
+        let target = ACCEPTS_IN_FLIGHT.min(free_slots as usize);
         if target == 0 {
             return;
         }
@@ -59,7 +59,7 @@ impl Engine {
             }
             if self.add_ring().is_err() {
                 // Most likely the locked-memory limit: continue with the existing rings.
-                self.sends.counters.rings_refused += 1;
+                self.sends.counters.rings_failed += 1;
                 self.rings_max = self.rings.len();
             }
         }
@@ -72,7 +72,7 @@ impl Engine {
         let fd = Fd(self.listeners[usize::from(listener)].fd.as_raw_fd());
         let ring = &mut self.rings[ring];
         let armed =
-            ring.accept_addresses.iter().filter(|seat| seat.listener == Some(listener)).count();
+            ring.accept_addresses.iter().filter(|slot| slot.listener == Some(listener)).count();
         let mut missing = share.saturating_sub(armed);
         for index in 0..ring.accept_addresses.len() {
             if missing == 0 {
@@ -83,10 +83,10 @@ impl Engine {
             }
             missing -= 1;
             ring.pending_accepts += 1;
-            let seat = &mut ring.accept_addresses[index];
-            seat.listener = Some(listener);
-            seat.length = size_of::<libc::sockaddr_storage>() as libc::socklen_t;
-            let (address, length) = (&raw mut seat.address, &raw mut seat.length);
+            let slot = &mut ring.accept_addresses[index];
+            slot.listener = Some(listener);
+            slot.length = size_of::<libc::sockaddr_storage>() as libc::socklen_t;
+            let (address, length) = (&raw mut slot.address, &raw mut slot.length);
             let entry = Accept::new(fd, address.cast(), length)
                 .file_index(Some(DestinationSlot::auto_target()))
                 .build();
@@ -117,9 +117,9 @@ impl Engine {
     ) {
         let usable = (self.ring_slots - REJECT_SLOTS) as usize * self.rings.len();
         let occupied: usize = self.rings.iter().map(|ring| ring.occupied as usize).sum();
-        let seat = &mut self.rings[ring].accept_addresses[tag.index as usize];
-        seat.listener = None;
-        let peer = listen::decode(&seat.address);
+        let accept_slot = &mut self.rings[ring].accept_addresses[tag.index as usize];
+        accept_slot.listener = None;
+        let peer = listen::decode(&accept_slot.address);
         self.rings[ring].pending_accepts -= 1;
         self.accepts_due = !self.listeners.is_empty();
         let Ok(index) = u32::try_from(result) else {

@@ -2,7 +2,7 @@
 //! descriptors.
 //!
 //! A buffer belongs to the kernel until a completion names it, then to us until
-//! [`ReceiveBuffers::give_back`].
+//! [`ReceiveBuffers::recycle`].
 
 use io_uring::types::BufRingEntry;
 use std::io;
@@ -10,7 +10,7 @@ use std::mem::size_of;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// The group number under which a ring knows its buffers; each ring has only one.
+/// The buffer group ID; each ring has only one group.
 pub(super) const GROUP: u16 = 0;
 
 const PAGE_BYTES: usize = 4_096;
@@ -48,7 +48,7 @@ impl ReceiveBuffers {
         let region = NonNull::new(region.cast()).expect("mmap does not return null");
         let mut buffers = Self { region, region_bytes, buffers_at, count, buffer_bytes, tail: 0 };
         for buffer in 0..count {
-            buffers.give_back(buffer);
+            buffers.recycle(buffer);
         }
         buffers.publish();
         Ok(buffers)
@@ -68,13 +68,13 @@ impl ReceiveBuffers {
     /// Panics when the kernel names a buffer that does not exist.
     pub fn bytes(&self, buffer: u16, length: usize) -> &[u8] {
         assert!(buffer < self.count && length <= self.buffer_bytes as usize);
-        // SAFETY: in bounds by the assertion; the buffer is ours until `give_back`, which needs
-        // `&mut self`, so the kernel does not write to it while the slice lives.
+        // SAFETY: in bounds by the assertion; the buffer is ours until `recycle`, which needs `&mut
+        // self`, so the kernel does not write to it while the slice lives.
         unsafe { std::slice::from_raw_parts(self.address(buffer), length) }
     }
 
     /// Returns a buffer to the descriptor ring. Visible to the kernel after [`Self::publish`].
-    pub fn give_back(&mut self, buffer: u16) {
+    pub fn recycle(&mut self, buffer: u16) {
         let at = usize::from(self.tail & (self.count - 1));
         let address = self.address(buffer) as u64;
         // SAFETY: `at` is inside the descriptor ring; the kernel reads an entry only once the tail

@@ -43,7 +43,7 @@ impl Engine {
                 let bytes = self.rings[ring].buffers.bytes(buffer, length);
                 handler.received(&mut self.sends, socket, bytes);
             }
-            self.rings[ring].buffers.give_back(buffer);
+            self.rings[ring].buffers.recycle(buffer);
         }
         if !cqueue::more(flags) {
             self.receive_ended(socket, result);
@@ -54,7 +54,7 @@ impl Engine {
     fn receive_ended(&mut self, socket: Socket, result: i32) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
-        let (state, deaf) = (entry.state, entry.write_failed);
+        let (state, write_failed) = (entry.state, entry.write_failed);
         if state >= State::Cancelling {
             return self.sends.closing.push(socket);
         }
@@ -63,12 +63,12 @@ impl Engine {
         }
         if result == -libc::ENOBUFS {
             entry.unbuffered = true;
-            self.sends.counters.receive_buffers_short += 1;
+            self.sends.counters.receive_buffer_misses += 1;
             let (ring, _) = self.locate(socket);
             return self.rings[ring].unbuffered.push_back(socket);
         }
         let cause = match -result {
-            _ if deaf => CloseCause::Reset,
+            _ if write_failed => CloseCause::Reset,
             0 => CloseCause::PeerClosed,
             libc::ECONNRESET | libc::EPIPE => CloseCause::Reset,
             libc::ETIMEDOUT | libc::EHOSTUNREACH | libc::ENETUNREACH => CloseCause::TimedOut,
@@ -113,8 +113,8 @@ impl Engine {
     }
 
     pub(super) fn flush_quick_acks(&mut self) {
-        let mut hurried = std::mem::take(&mut self.sends.quick_acks);
-        for socket in hurried.drain(..) {
+        let mut sockets = std::mem::take(&mut self.sends.quick_acks);
+        for socket in sockets.drain(..) {
             if self.sends.table.open_entry(socket).is_none() {
                 continue;
             }
@@ -127,6 +127,6 @@ impl Engine {
             // SAFETY: the value is static.
             unsafe { self.rings[ring].push_silent(entry.build(), tag) };
         }
-        self.sends.quick_acks = hurried;
+        self.sends.quick_acks = sockets;
     }
 }

@@ -32,11 +32,10 @@ pub(super) struct Ring {
     pub buffers: ManuallyDrop<ReceiveBuffers>,
     /// Boxed, never resized: the kernel holds addresses into it.
     pub accept_addresses: ManuallyDrop<Box<[AcceptAddress]>>,
-    /// Pending accepts.
     pub pending_accepts: usize,
     /// Slots in use, including connections that are being closed.
     pub occupied: u32,
-    /// Sockets whose receive ended because no buffer was free, the first one first.
+    /// Sockets whose receive ended because no buffer was free, oldest first.
     pub unbuffered: VecDeque<Socket>,
     /// True if the kernel allocates much higher slots than necessary.
     sparse: bool,
@@ -62,10 +61,10 @@ impl Ring {
         slots: u32,
         receive_buffers: u16,
         receive_buffer_bytes: u32,
-        wakes: WakeMode,
+        wake_mode: WakeMode,
     ) -> Result<Self, EngineError> {
         let mut builder = IoUring::builder();
-        match wakes {
+        match wake_mode {
             WakeMode::Direct => builder.setup_defer_taskrun(),
             WakeMode::ByDescriptor => builder.setup_coop_taskrun(),
         };
@@ -80,13 +79,13 @@ impl Ring {
         let failed = |what| move |source| EngineError::Kernel { what, source };
         let submitter = uring.submitter();
         submitter.register_files_sparse(slots).map_err(|source| match source.raw_os_error() {
-            Some(libc::EMFILE) => EngineError::Files { limit: sys::limit_of(Resource::Nofile) },
+            Some(libc::EMFILE) => EngineError::Files { limit: sys::soft_limit(Resource::Nofile) },
             _ => EngineError::Kernel { what: "register a table of sockets", source },
         })?;
         let buffers = ReceiveBuffers::new(receive_buffers, receive_buffer_bytes)
             .map_err(failed("reserve receive buffers"))?;
-        // SAFETY: the descriptors are page aligned, hold `count` entries, and live until after the
-        // ring is quiet (`Drop`).
+        // SAFETY: the descriptors are page aligned, hold `count` entries, and live until the ring
+        // has quiesced (`Drop`).
         unsafe {
             submitter.register_buf_ring_with_flags(
                 buffers.descriptors_address(),
@@ -96,11 +95,14 @@ impl Ring {
             )
         }
         .map_err(failed("register receive buffers"))?;
-        let seat = || AcceptAddress { address: listen::empty_address(), length: 0, listener: None };
+        let new_address =
+            || AcceptAddress { address: listen::empty_address(), length: 0, listener: None };
         Ok(Self {
             uring,
             buffers: ManuallyDrop::new(buffers),
-            accept_addresses: ManuallyDrop::new((0..ACCEPTS_IN_FLIGHT).map(|_| seat()).collect()),
+            accept_addresses: ManuallyDrop::new(
+                (0..ACCEPTS_IN_FLIGHT).map(|_| new_address()).collect(),
+            ),
             pending_accepts: 0,
             occupied: 0,
             unbuffered: VecDeque::new(),
@@ -136,7 +138,7 @@ impl Ring {
     ///
     /// As for [`Self::push`].
     unsafe fn queue(&mut self, entry: squeue::Entry) {
-        // SAFETY: the caller's promise is the one `push` asks for.
+        // SAFETY: the caller upholds the contract of `push`.
         if self.overflow.is_empty() && unsafe { self.uring.submission().push(&entry) }.is_ok() {
             return;
         }
@@ -166,8 +168,8 @@ impl Ring {
         unsafe { self.push_silent(cancel, tag) };
     }
 
-    /// Blocks until a completion arrives or the time is over. Submits queued requests in the same
-    /// system call.
+    /// Blocks until a completion arrives or the timeout expires. Submits queued requests in the
+    /// same system call.
     pub fn wait(&mut self, timeout: Option<Duration>, counters: &mut Counters) {
         if !self.overflow.is_empty() {
             return self.enter(counters);
@@ -265,7 +267,6 @@ impl Ring {
         self.overflow.len() < before
     }
 
-    /// Requests without their last completion.
     #[cfg(test)]
     pub fn in_flight(&self) -> usize {
         self.in_flight
@@ -324,7 +325,7 @@ impl Drop for Ring {
             return;
         }
         let _ = self.uring.submitter().unregister_buf_ring(GROUP);
-        // SAFETY: dropped once, here, and not used afterwards; no request is under way.
+        // SAFETY: dropped once, here, and not used afterwards; no request is in flight.
         unsafe {
             ManuallyDrop::drop(&mut self.buffers);
             ManuallyDrop::drop(&mut self.accept_addresses);

@@ -1,4 +1,4 @@
-//! Sends bytes: one pending send per connection, each with everything that waited.
+//! Sends bytes: one pending send per connection, each with all queued bytes.
 
 use super::Engine;
 use super::op::{Op, Tag};
@@ -9,7 +9,7 @@ use io_uring::opcode::Send;
 use io_uring::types::Fixed;
 
 /// Capacity, in sockets, up to which the list of a busy turn is kept for the next.
-const LISTED_KEPT: usize = 4_096;
+const LISTED_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
     /// Starts a send on each listed socket that has no pending one.
@@ -21,7 +21,7 @@ impl Engine {
                 self.start_send(socket);
             }
         }
-        if listed.capacity() <= LISTED_KEPT {
+        if listed.capacity() <= LISTED_CAPACITY_MAX {
             self.sends.listed = listed;
         }
     }

@@ -60,7 +60,7 @@ impl Engine {
         }
     }
 
-    /// Time until a closing connection reaches its limit or accepting is tried again.
+    /// Time until the next linger deadline or accept retry.
     fn next_timeout(&self) -> Option<Duration> {
         let (now, at) = (self.sends.now_ms, self.accept_retry_ms);
         let retry = (self.accepts_due && at > now).then(|| Duration::from_millis(at - now));

@@ -12,9 +12,9 @@ fn members() -> Membership {
 fn rows(entry: &StoredEntry) -> Vec<(u64, Vec<u8>)> {
     let mut rows = Vec::new();
     let written = entry.write(|key, bytes, fill| {
-        let mut place = vec![0; bytes];
-        fill(&mut place);
-        rows.push((key, place));
+        let mut buffer = vec![0; bytes];
+        fill(&mut buffer);
+        rows.push((key, buffer));
         Ok::<_, ()>(())
     });
     written.unwrap();
@@ -42,17 +42,17 @@ fn multi_part_entries_round_trip() {
     for bytes in [whole_part - 1, whole_part, whole_part + 1, 3 * PART_BYTES, 12 << 20] {
         let body: Vec<u8> = (0..bytes).map(|at| at as u8).collect();
         let entry = StoredEntry { index: 5, term: 2, kind: Kind::Batch as u8, body: body.into() };
-        let kept = rows(&entry);
-        assert_eq!(read_rows(&kept).unwrap(), entry);
-        assert!(kept.len() == 1 || read_rows(&kept[1..]).is_err(), "without its first part");
-        assert!(read_rows(&kept[..kept.len() - 1]).is_err(), "without its last part");
+        let stored = rows(&entry);
+        assert_eq!(read_rows(&stored).unwrap(), entry);
+        assert!(stored.len() == 1 || read_rows(&stored[1..]).is_err(), "without its first part");
+        assert!(read_rows(&stored[..stored.len() - 1]).is_err(), "without its last part");
         // The entry after a corrupt one can still be read.
         let next = StoredEntry { index: 6, ..entry.clone() };
         let mut assembly = EntryAssembler::default();
-        let both = kept[..kept.len() - 1].iter().cloned().chain(rows(&next));
+        let both = stored[..stored.len() - 1].iter().cloned().chain(rows(&next));
         let read: Vec<_> = both.map(|(key, part)| assembly.push_row(key, &part)).collect();
-        let broken = read.iter().filter(|row| row.is_err()).count();
-        assert_eq!(broken, usize::from(kept.len() > 1), "{bytes}");
+        let errors = read.iter().filter(|row| row.is_err()).count();
+        assert_eq!(errors, usize::from(stored.len() > 1), "{bytes}");
         assert_eq!(read.last().unwrap(), &Ok(Some(next)));
     }
 }
@@ -82,15 +82,15 @@ fn stored_values_round_trip() {
 fn detects_any_flipped_bit_in_entry() {
     let entry =
         StoredEntry::new(&log_id(7, 9), &Payload::Normal(pack(&[Bytes::from_static(b"x")])));
-    let mut kept = rows(&entry);
+    let mut stored = rows(&entry);
     for bit in 0..entry.len() * 8 {
-        kept[0].1[bit / 8] ^= 1 << (bit % 8);
-        assert!(read_rows(&kept).is_err(), "bit {bit}");
-        kept[0].1[bit / 8] ^= 1 << (bit % 8);
+        stored[0].1[bit / 8] ^= 1 << (bit % 8);
+        assert!(read_rows(&stored).is_err(), "bit {bit}");
+        stored[0].1[bit / 8] ^= 1 << (bit % 8);
     }
-    assert_eq!(read_rows(&kept).unwrap(), entry);
-    kept[0].0 = first_key(10);
-    assert!(read_rows(&kept).is_err(), "in another's place");
+    assert_eq!(read_rows(&stored).unwrap(), entry);
+    stored[0].0 = first_key(10);
+    assert!(read_rows(&stored).is_err(), "in another's place");
 }
 
 #[test]
@@ -159,8 +159,8 @@ proptest! {
         let chunk = put_chunk(records.iter().map(|(t, k, v)| (*t, k.as_slice(), v.as_slice())));
         let back = take_chunk(chunk).unwrap();
         prop_assert_eq!(back.len(), records.len());
-        for (record, (family, key, value)) in back.iter().zip(&records) {
-            prop_assert_eq!(record.table as u8, *family);
+        for (record, (table, key, value)) in back.iter().zip(&records) {
+            prop_assert_eq!(record.table as u8, *table);
             prop_assert_eq!(&record.key[..], &key[..]);
             prop_assert_eq!(&record.value.as_ref().unwrap()[..], &value[..]);
         }

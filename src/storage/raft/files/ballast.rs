@@ -8,10 +8,10 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-/// Its name in the store's directory.
+/// The file name in the store's directory.
 const NAME: &str = "ballast";
 
-/// Its size in bytes: enough for a vote, an entry and a checkpoint of a few configs.
+/// The file size: enough for a vote, an entry and a checkpoint of a few configs.
 const BYTES: u64 = 4 << 20;
 
 /// The file is created only if at least this many bytes are free.

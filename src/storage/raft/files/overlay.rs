@@ -22,10 +22,6 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    /// Wraps a file, which is only read.
-    ///
-    /// # Errors
-    /// The file's length cannot be read.
     pub fn new(base: Box<dyn StorageBackend>) -> io::Result<Self> {
         let base_bytes = base.len()?;
         Ok(Self { base, base_bytes, len: AtomicU64::new(base_bytes), written: Default::default() })
@@ -52,9 +48,9 @@ fn blocks(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, usize)
         }
         let start = at - at % BLOCK_BYTES;
         let part = (start + BLOCK_BYTES).min(end) - at;
-        let found = (start, (at - start) as usize, part as usize);
+        let block = (start, (at - start) as usize, part as usize);
         at += part;
-        Some(found)
+        Some(block)
     })
 }
 
@@ -109,11 +105,11 @@ impl StorageBackend for Overlay {
         let mut done = 0;
         for (start, within, bytes) in blocks(offset, data.len()) {
             let block = match written.entry(start) {
-                Entry::Occupied(there) => there.into_mut(),
-                Entry::Vacant(place) => {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(vacant) => {
                     let mut block = vec![0; BLOCK_BYTES as usize].into_boxed_slice();
                     self.read_base(start, &mut block)?;
-                    place.insert(block)
+                    vacant.insert(block)
                 }
             };
             block[within..within + bytes].copy_from_slice(&data[done..done + bytes]);

@@ -203,9 +203,6 @@ fn staging_path(dir: &Path) -> PathBuf {
 }
 
 /// Removes the leftovers of an interrupted [`encrypt`], which may be plaintext.
-///
-/// # Errors
-/// Disk errors.
 pub fn remove_staging(dir: &Path) -> io::Result<()> {
     match fs::remove_dir_all(staging_path(dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -252,11 +249,11 @@ mod tests {
                 plain[offset..offset + bytes].copy_from_slice(&data);
             }
             for (offset, bytes) in reads {
-                let (mut found, end) = (vec![9; bytes], (offset + bytes).min(8_192));
-                let read = sealed.read(offset as u64, &mut found);
+                let (mut actual, end) = (vec![9; bytes], (offset + bytes).min(8_192));
+                let read = sealed.read(offset as u64, &mut actual);
                 prop_assert_eq!(read.is_ok(), offset + bytes <= 8_192 || bytes == 0);
                 if read.is_ok() {
-                    prop_assert_eq!(&found[..], &plain[offset..end]);
+                    prop_assert_eq!(&actual[..], &plain[offset..end]);
                 }
             }
         }

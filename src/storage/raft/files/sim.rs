@@ -139,7 +139,6 @@ struct Handle {
 pub struct Seed(pub u64);
 
 impl Seed {
-    /// The next random number.
     pub fn number(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -155,12 +154,10 @@ impl Seed {
 }
 
 impl SimFiles {
-    /// Changes the simulated faults.
     pub fn faults<T>(&self, change: impl FnOnce(&mut Faults) -> T) -> T {
         change(&mut self.0.lock().unwrap().faults)
     }
 
-    /// Whether the power has been cut.
     pub fn is_off(&self) -> bool {
         self.faults(|faults| faults.calls_left == Some(0))
     }
@@ -212,7 +209,7 @@ impl SimFiles {
         file.durable[at] ^= mask;
     }
 
-    /// Sets one byte in the same way.
+    /// Sets one byte of a file, bypassing the store.
     pub fn set(&self, name: &str, at: usize, to: u8) {
         let file = self.file(name).expect("a file of that name");
         let mut file = file.lock().unwrap();
@@ -347,8 +344,8 @@ impl StorageBackend for Handle {
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let file = self.file.lock().unwrap();
         let at = offset as usize;
-        let there = file.current.get(at..at + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
-        out.copy_from_slice(there);
+        let data = file.current.get(at..at + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        out.copy_from_slice(data);
         Ok(())
     }
 
@@ -364,9 +361,9 @@ impl StorageBackend for Handle {
     fn sync_data(&self) -> io::Result<()> {
         self.files.call()?;
         let faults = self.files.faults(|faults| {
-            let now = faults.clone();
+            let current = faults.clone();
             faults.syncs_left = faults.syncs_left.and_then(|left| left.checked_sub(1));
-            now
+            current
         });
         if faults.sync_ms > 0 {
             // Simulates a slow disk; no test relies on it to avoid a race.

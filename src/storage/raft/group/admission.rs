@@ -43,7 +43,7 @@ impl Admission {
 }
 
 impl<M: Machine> Inner<M> {
-    /// On every member, because any of them may be the leader when the node arrives.
+    /// Runs on every member, because any of them may be the leader when the node joins.
     pub(super) fn invite(
         &self,
         raft: &OpenRaft<M>,
@@ -67,7 +67,6 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Handles a join request.
     pub(super) async fn admit(
         &self,
         raft: &OpenRaft<M>,
@@ -203,9 +202,9 @@ impl<M: Machine> Inner<M> {
         let stored = Self::membership(raft);
         let members = stored.membership();
         let ready: BTreeSet<u64> = members.learner_ids().filter(|node| has_data(*node)).collect();
-        let (found, required) = (ready.len() + 1, self.settings.initial_voters);
-        if found < required {
-            return Err(format!("{found} of the {required} nodes that form the cluster are ready"));
+        let (count, required) = (ready.len() + 1, self.settings.initial_voters);
+        if count < required {
+            return Err(format!("{count} of the {required} nodes that form the cluster are ready"));
         }
         let absent = self.placeholders(members).map_err(|error| error.to_string())?;
         self.change_voters(raft, ready, replaced, vec![Change::AddNodes(absent)]).await
@@ -253,9 +252,9 @@ impl<M: Machine> Inner<M> {
         if voters.is_empty() {
             return Err("the last voter cannot be removed".to_owned());
         }
-        let began = now();
+        let started_at = now();
         let responding =
-            || voters.iter().filter(|node| self.has_responded(**node, now() - began)).count();
+            || voters.iter().filter(|node| self.has_responded(**node, now() - started_at)).count();
         let _ = raft.trigger().heartbeat().await;
         let timeout = self.settings.timing.quorum_timeout();
         if !wait_until(timeout, || responding() * 2 > voters.len()).await {

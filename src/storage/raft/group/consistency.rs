@@ -2,7 +2,7 @@
 
 use super::{Group, Inner};
 use crate::raft::encoding::Totals;
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::limits::QUERY_TIMEOUT;
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};

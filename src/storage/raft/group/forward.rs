@@ -26,8 +26,8 @@ impl Leaderless {
     /// `timeout`. Resets after `timeout` without an attempt.
     fn record_attempt(&self, timeout: Duration) -> bool {
         let now = now();
-        let known = self.seen.get().filter(|(_, last)| now - *last < timeout);
-        let since = known.map_or(now, |(since, _)| since);
+        let recent = self.seen.get().filter(|(_, last)| now - *last < timeout);
+        let since = recent.map_or(now, |(since, _)| since);
         self.seen.set(Some((since, now)));
         now - since >= timeout
     }
@@ -44,7 +44,7 @@ impl<M: Machine> Inner<M> {
         let awaiting = self.applied.retain_outputs();
         loop {
             let leader = self.leader(raft);
-            let found = match &leader {
+            let written = match &leader {
                 Some((node, _)) if *node == self.identity.node => {
                     self.write_as_leader(raft, batch.clone()).await?.map(|(id, _)| id)
                 }
@@ -57,7 +57,7 @@ impl<M: Machine> Inner<M> {
                 }
                 None => None,
             };
-            if let Some(id) = found {
+            if let Some(id) = written {
                 self.leaderless.seen.set(None);
                 return self.await_applied(raft, &awaiting, (id, batch.0.len())).await;
             }
@@ -91,13 +91,13 @@ async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, Propo
     match leader.call(PeerChannel::Control, &request, write_timeout(batch.0.len())).await {
         Ok(Response::Written(id)) => Ok(Some(id)),
         Ok(Response::NotLeader(_)) | Err(CallError::NotSent(_)) => Ok(None),
-        Ok(Response::Rejected(why @ ProposeError::Interrupted(_))) => Err(why),
+        Ok(Response::Rejected(error @ ProposeError::Interrupted(_))) => Err(error),
         // A leader that cannot write is about to step down.
         Ok(Response::Rejected(_)) => Ok(None),
         Ok(other) => Err(ProposeError::Interrupted(
             format!("unexpected response from the leader: {other:?}").into(),
         )),
-        Err(CallError::NoResponse(why)) => Err(ProposeError::Interrupted(why.into())),
+        Err(CallError::NoResponse(error)) => Err(ProposeError::Interrupted(error.into())),
     }
 }
 

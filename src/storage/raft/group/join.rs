@@ -23,7 +23,6 @@ pub enum JoinStatus {
     Unknown,
 }
 
-/// Why a join request did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JoinError {
     /// A committed membership that is newer than this node's own does not contain it.
@@ -53,7 +52,6 @@ impl fmt::Display for JoinError {
 
 impl std::error::Error for JoinError {}
 
-/// Why an operator's request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminError(String);
 
@@ -98,9 +96,6 @@ impl<M: Machine> Group<M> {
 
     /// Records that this node is a voter of a formed cluster. From now on, a newer membership
     /// without it means that it was removed.
-    ///
-    /// # Errors
-    /// A marker file cannot be removed.
     pub fn mark_joined(&self) -> io::Result<()> {
         self.0.is_joining.set(false);
         self.0.has_forming_marker.set(false);

@@ -30,7 +30,6 @@ impl Leadership {
     }
 }
 
-/// Why leadership was not transferred.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransferError {
     InProgress,

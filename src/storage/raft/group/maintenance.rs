@@ -2,7 +2,7 @@
 //! checkpoints that are due by time, and purges old log entries.
 
 use super::{Inner, OpenRaft, State};
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::limits::{
     CHECKPOINT_INTERVAL, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES, LOG_KEEP_CATCH_UP_BYTES,
     LOG_KEEP_ENTRIES, MAINTENANCE_INTERVAL, MEMORY_SHARE_DIVISOR, RELEASE_MEMORY_COMMANDS,
@@ -140,12 +140,12 @@ impl<M: Machine> Inner<M> {
         {
             self.reported_checkpoint.set(checkpointed);
             let wait = raft.wait(Some(MAINTENANCE_INTERVAL));
-            let knows = wait.metrics(
+            let reported = wait.metrics(
                 |metrics| metrics.snapshot >= checkpointed || metrics.running_state.is_err(),
                 "checkpoint completed",
             );
-            // If openraft does not know it yet, the next round purges.
-            let _ = knows.await;
+            // If openraft has not seen the checkpoint yet, the next round purges.
+            let _ = reported.await;
         }
         if let Some(upto) = self.purge_point(&raft) {
             // If openraft has stopped, the next call of `update_state` detects it.

@@ -76,8 +76,8 @@ impl<M: Machine> Inner<M> {
         is_live.then(|| (leader, self.peers.member(leader, &node.addr)))
     }
 
-    /// Resolves when a write of this size that this leader has begun should be given up. Never in a
-    /// group of one.
+    /// Resolves when this leader should abandon a pending write of this size. Never resolves in a
+    /// single-member group.
     pub(super) async fn majority_lost(&self, raft: &OpenRaft<M>, bytes: usize) {
         if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
             return pending().await;
@@ -100,10 +100,10 @@ impl<M: Machine> Inner<M> {
         // A leader that has handed over still sends its responses.
         let grace = self.settings.timing.election_min();
         let current = || self.leader(raft).map(|(node, _)| node);
-        let silent = absent_for(grace + processing_time(bytes), || current() == Some(leader));
+        let unreachable = absent_for(grace + processing_time(bytes), || current() == Some(leader));
         // Later writes wait behind this one, so its size does not count once a successor is known.
         let replaced = absent_for(grace, || current().is_none_or(|node| node == leader));
-        future::or(silent, replaced).await;
+        future::or(unreachable, replaced).await;
     }
 }
 

@@ -64,18 +64,18 @@ impl<M: Machine> Inner<M> {
                 raft.pre_vote(request).await.map_or_else(failed, Response::Voted)
             }
             Request::SnapshotBegin { vote, meta, totals } => {
-                let begun = Spool::new(&self.settings.dir, self.settings.cipher.clone());
+                let created = Spool::new(&self.settings.dir, self.settings.cipher.clone());
                 let begin = |spool| {
-                    let arriving = PartialSnapshot { from, vote, meta, totals, spool };
-                    self.incoming.0.replace(Some(arriving));
+                    let partial = PartialSnapshot { from, vote, meta, totals, spool };
+                    self.incoming.0.replace(Some(partial));
                     Response::Done
                 };
-                begun.map_or_else(failed, begin)
+                created.map_or_else(failed, begin)
             }
             Request::ReadIndex => self.handle_read_index(&raft).await,
             Request::MaxVersion => self.handle_max_version(),
             Request::StateDigest { index } => self.handle_state_digest(index),
-            Request::SnapshotChunk(piece) => self.receive_chunk(from, piece).await,
+            Request::SnapshotChunk(chunk) => self.receive_chunk(from, chunk).await,
             Request::SnapshotEnd => self.install(from, &raft).await,
             Request::Propose(batch) => self.write_forwarded(&raft, batch).await,
             Request::Join { address, was_member } => {

@@ -6,7 +6,7 @@ use crate::raft::limits::{
     BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX,
 };
 use crate::raft::machine::Machine;
-use crate::raft::runtime::Sleepers;
+use crate::raft::runtime::WakerSet;
 use crate::raft::types::{Batch, LogId, Reply};
 use bytes::Bytes;
 use futures_lite::future;
@@ -39,7 +39,6 @@ pub enum ProposeError {
     NoLeader(Option<u64>),
     /// Storage or leadership was lost while the command was written: it may or may not be applied.
     Interrupted(Arc<str>),
-    /// The node is stopping.
     Stopped,
 }
 
@@ -50,17 +49,17 @@ impl fmt::Display for ProposeError {
             Self::TooLarge(bytes) => {
                 write!(f, "the write of {bytes} bytes exceeds the limit of {COMMAND_BYTES_MAX}")
             }
-            Self::ReadOnly(why) => {
-                write!(f, "writes are rejected until disk space is available: {why}")
+            Self::ReadOnly(reason) => {
+                write!(f, "writes are rejected until disk space is available: {reason}")
             }
-            Self::Latched(why) => write!(f, "writes are rejected until a restart: {why}"),
+            Self::Latched(reason) => write!(f, "writes are rejected until a restart: {reason}"),
             Self::Starting => f.write_str("the node is starting; retry shortly"),
             Self::NoLeader(Some(node)) => {
                 write!(f, "this node is not the leader; the leader is member {node:016x}")
             }
             Self::NoLeader(None) => f.write_str("the cluster has no leader"),
-            Self::Interrupted(why) => {
-                write!(f, "the write was interrupted and may or may not commit: {why}")
+            Self::Interrupted(reason) => {
+                write!(f, "the write was interrupted and may or may not commit: {reason}")
             }
             Self::Stopped => f.write_str("the node is stopping"),
         }
@@ -69,7 +68,6 @@ impl fmt::Display for ProposeError {
 
 impl std::error::Error for ProposeError {}
 
-/// Called with the result of a command.
 type Callback<M> = Box<dyn FnOnce(Result<<M as Machine>::Output, ProposeError>)>;
 
 struct Proposal<M: Machine> {
@@ -81,7 +79,7 @@ struct Proposal<M: Machine> {
 pub(super) struct Queue<M: Machine> {
     items: RefCell<VecDeque<Proposal<M>>>,
     bytes: Cell<usize>,
-    driver: RefCell<Sleepers>,
+    driver: RefCell<WakerSet>,
 }
 
 impl<M: Machine> Default for Queue<M> {
@@ -158,17 +156,19 @@ impl<M: Machine> Inner<M> {
     /// Why commands are currently rejected, if they are. Counts the rejection.
     pub(super) fn rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
-        let (counter, why) = match &*self.state.borrow() {
+        let (counter, cause) = match &*self.state.borrow() {
             State::Ok if !self.is_forming() => return None,
             State::Ok | State::Starting => (&counters.refused_starting, ProposeError::Starting),
-            State::ReadOnly(why) => {
-                (&counters.refused_read_only, ProposeError::ReadOnly(why.clone()))
+            State::ReadOnly(cause) => {
+                (&counters.refused_read_only, ProposeError::ReadOnly(cause.clone()))
             }
-            State::Latched(why) => (&counters.refused_latched, ProposeError::Latched(why.clone())),
+            State::Latched(cause) => {
+                (&counters.refused_latched, ProposeError::Latched(cause.clone()))
+            }
             State::Stopped => (&counters.refused_starting, ProposeError::Stopped),
         };
         counter.add(1);
-        Some(why)
+        Some(cause)
     }
 
     fn update_queue_gauges(&self) {
@@ -254,9 +254,9 @@ impl<M: Machine> Inner<M> {
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Ok(None),
             Some(Err(error)) => {
                 self.update_state();
-                let fault = self.store.first_error();
-                let reason =
-                    fault.map_or_else(|| error.to_string(), |fault| fault.message().into());
+                let store_error = self.store.first_error();
+                let reason = store_error
+                    .map_or_else(|| error.to_string(), |store_error| store_error.message().into());
                 Err(ProposeError::Interrupted(reason.into()))
             }
             None => Err(ProposeError::Interrupted("no quorum acknowledged the write".into())),

@@ -25,7 +25,6 @@ pub enum State {
     Stopped,
 }
 
-/// This member's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Leader,
@@ -36,7 +35,6 @@ pub enum Role {
     None,
 }
 
-/// A snapshot of the group's status.
 #[derive(Debug, Clone)]
 pub struct Status {
     pub state: State,

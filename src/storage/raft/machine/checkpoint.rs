@@ -2,7 +2,7 @@
 
 use super::{Applied, Machine};
 use crate::raft::encoding::Totals;
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::limits::{CHECKPOINT_BYTES, CHECKPOINT_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
@@ -30,7 +30,7 @@ pub(super) struct Changes {
     membership: StoredMembership,
 }
 
-fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
+fn record_bytes(key: &Bytes, value: Option<&Bytes>) -> usize {
     key.len() + value.map_or(0, Bytes::len)
 }
 
@@ -38,7 +38,7 @@ impl PendingRecords {
     /// Adds changed records; they replace earlier ones of the same key.
     pub fn add(&mut self, records: &mut Vec<Record>) {
         for Record { table, key, value } in records.drain(..) {
-            self.bytes += weight(&key, value.as_ref());
+            self.bytes += record_bytes(&key, value.as_ref());
             let key_bytes = key.len();
             if let Some(old) = self.records.insert((table, key), value) {
                 self.bytes -= key_bytes + old.as_ref().map_or(0, Bytes::len);
@@ -58,7 +58,7 @@ impl PendingRecords {
             if let std::collections::hash_map::Entry::Vacant(slot) =
                 self.records.entry((table, key))
             {
-                self.bytes += weight(&slot.key().1, value.as_ref());
+                self.bytes += record_bytes(&slot.key().1, value.as_ref());
                 slot.insert(value);
             }
         }
@@ -89,8 +89,8 @@ impl<M: Machine> Applied<M> {
 
     /// Whether enough has changed for a checkpoint.
     pub(super) fn is_due(&self) -> bool {
-        let waiting = self.pending.borrow();
-        waiting.commands >= CHECKPOINT_COMMANDS || waiting.bytes >= CHECKPOINT_BYTES
+        let pending = self.pending.borrow();
+        pending.commands >= CHECKPOINT_COMMANDS || pending.bytes >= CHECKPOINT_BYTES
     }
 
     /// Whether anything was applied that is not in the checkpoint.
@@ -122,16 +122,13 @@ impl<M: Machine> Applied<M> {
             if !too_much() {
                 return Poll::Ready(());
             }
-            this.written.borrow_mut().add(cx);
+            this.checkpoint_waiters.borrow_mut().add(cx);
             Poll::Pending
         })
         .await;
     }
 
     /// Writes a checkpoint of everything applied, after one that is being written.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub async fn checkpoint_now(&self) -> Result<(), StoreError> {
         self.hold().await;
         self.write_checkpoint().await
@@ -143,7 +140,7 @@ impl<M: Machine> Applied<M> {
             if !self.writing.replace(true) {
                 return Poll::Ready(());
             }
-            self.written.borrow_mut().add(cx);
+            self.checkpoint_waiters.borrow_mut().add(cx);
             Poll::Pending
         })
         .await;
@@ -157,10 +154,9 @@ impl<M: Machine> Applied<M> {
         done
     }
 
-    /// Allows the next checkpoint.
     pub(super) fn allow_next(&self) {
         self.writing.set(false);
-        self.written.borrow_mut().wake();
+        self.checkpoint_waiters.borrow_mut().wake();
     }
 
     async fn write_checkpoint(&self) -> Result<(), StoreError> {
@@ -207,22 +203,22 @@ mod tests {
 
     #[test]
     fn later_records_replace_earlier_ones() {
-        let mut waiting = PendingRecords::default();
-        waiting.add(&mut vec![record("a", Some("1")), record("a", Some("22")), record("b", None)]);
-        assert_eq!(waiting.bytes, 4);
-        let (mut records, _) = waiting.take();
+        let mut pending = PendingRecords::default();
+        pending.add(&mut vec![record("a", Some("1")), record("a", Some("22")), record("b", None)]);
+        assert_eq!(pending.bytes, 4);
+        let (mut records, _) = pending.take();
         records.sort_by(|a, b| a.key.cmp(&b.key));
         assert_eq!(records, [record("a", Some("22")), record("b", None)]);
-        assert_eq!(waiting.bytes, 0);
+        assert_eq!(pending.bytes, 0);
     }
 
     #[test]
     fn requeue_keeps_newer_records() {
-        let mut waiting = PendingRecords::default();
-        waiting.add(&mut vec![record("a", Some("new"))]);
-        waiting.requeue(vec![record("a", Some("old")), record("b", Some("kept"))], 2);
-        assert_eq!((waiting.bytes, waiting.commands), (9, 2));
-        let (mut records, _) = waiting.take();
+        let mut pending = PendingRecords::default();
+        pending.add(&mut vec![record("a", Some("new"))]);
+        pending.requeue(vec![record("a", Some("old")), record("b", Some("kept"))], 2);
+        assert_eq!((pending.bytes, pending.commands), (9, 2));
+        let (mut records, _) = pending.take();
         records.sort_by(|a, b| a.key.cmp(&b.key));
         assert_eq!(records, [record("a", Some("new")), record("b", Some("kept"))]);
     }

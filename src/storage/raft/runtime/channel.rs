@@ -1,6 +1,6 @@
 //! A bounded queue with many senders and one receiver, for tasks of one thread.
 
-use super::Sleepers;
+use super::WakerSet;
 use openraft::async_runtime::{
     Mpsc, MpscReceiver, MpscSender, MpscWeakSender, SendError, TryRecvError,
 };
@@ -10,7 +10,6 @@ use std::future::{Future, poll_fn};
 use std::rc::{Rc, Weak};
 use std::task::{Poll, Waker};
 
-/// Creates bounded queues.
 #[derive(Debug)]
 pub struct Channel;
 
@@ -19,15 +18,15 @@ struct Queue<T> {
     items: VecDeque<T>,
     items_max: usize,
     senders: usize,
-    receiver_gone: bool,
+    receiver_dropped: bool,
     receiver: Option<Waker>,
-    waiting: Sleepers,
+    blocked_senders: WakerSet,
 }
 
 impl<T> Queue<T> {
     fn take(&mut self) -> Option<T> {
         let item = self.items.pop_front()?;
-        self.waiting.wake();
+        self.blocked_senders.wake();
         Some(item)
     }
 
@@ -40,11 +39,9 @@ impl<T> Queue<T> {
 
 type Shared<T> = RefCell<Queue<T>>;
 
-/// A sender.
 #[derive(Debug)]
 pub struct ChannelSender<T>(Rc<Shared<T>>);
 
-/// The receiver.
 #[derive(Debug)]
 pub struct ChannelReceiver<T>(Rc<Shared<T>>);
 
@@ -62,9 +59,9 @@ impl Mpsc for Channel {
             items: VecDeque::new(),
             items_max,
             senders: 1,
-            receiver_gone: false,
+            receiver_dropped: false,
             receiver: None,
-            waiting: Sleepers::default(),
+            blocked_senders: WakerSet::default(),
         };
         let queue = Rc::new(RefCell::new(queue));
         (ChannelSender(queue.clone()), ChannelReceiver(queue))
@@ -94,7 +91,7 @@ impl<T> MpscSender<Channel, T> for ChannelSender<T> {
         poll_fn(move |cx| {
             let mut queue = self.0.borrow_mut();
             let taken = item.take().expect("not polled after its end");
-            if queue.receiver_gone {
+            if queue.receiver_dropped {
                 return Poll::Ready(Err(SendError(taken)));
             }
             if queue.items.len() < queue.items_max {
@@ -103,7 +100,7 @@ impl<T> MpscSender<Channel, T> for ChannelSender<T> {
                 return Poll::Ready(Ok(()));
             }
             item = Some(taken);
-            queue.waiting.add(cx);
+            queue.blocked_senders.add(cx);
             Poll::Pending
         })
     }
@@ -141,8 +138,8 @@ impl<T> MpscReceiver<T> for ChannelReceiver<T> {
 impl<T> Drop for ChannelReceiver<T> {
     fn drop(&mut self) {
         let mut queue = self.0.borrow_mut();
-        queue.receiver_gone = true;
-        queue.waiting.wake();
+        queue.receiver_dropped = true;
+        queue.blocked_senders.wake();
         // Dropped after the borrow ends: the items may own a sender or receiver of this same queue.
         let items = std::mem::take(&mut queue.items);
         drop(queue);

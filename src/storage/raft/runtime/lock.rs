@@ -1,38 +1,36 @@
 //! An async mutex for tasks of one thread. It may be held across await points.
 
-use super::Sleepers;
+use super::WakerSet;
 use openraft::async_runtime::Mutex;
 use std::cell::{RefCell, RefMut};
 use std::future::{Future, poll_fn};
 use std::ops::{Deref, DerefMut};
 use std::task::Poll;
 
-/// The value, and the tasks that wait for it.
 #[derive(Debug)]
 pub struct LocalMutex<T> {
     value: RefCell<T>,
-    waiting: RefCell<Sleepers>,
+    waiters: RefCell<WakerSet>,
 }
 
-/// Exclusive access to the value until dropped.
 #[derive(Debug)]
 pub struct LocalGuard<'a, T> {
     value: Option<RefMut<'a, T>>,
-    waiting: &'a RefCell<Sleepers>,
+    waiters: &'a RefCell<WakerSet>,
 }
 
 impl<T: 'static> Mutex<T> for LocalMutex<T> {
     type Guard<'a> = LocalGuard<'a, T>;
 
     fn new(value: T) -> Self {
-        Self { value: RefCell::new(value), waiting: RefCell::default() }
+        Self { value: RefCell::new(value), waiters: RefCell::default() }
     }
 
     fn lock(&self) -> impl Future<Output = LocalGuard<'_, T>> {
         poll_fn(|cx| match self.value.try_borrow_mut() {
-            Ok(value) => Poll::Ready(LocalGuard { value: Some(value), waiting: &self.waiting }),
+            Ok(value) => Poll::Ready(LocalGuard { value: Some(value), waiters: &self.waiters }),
             Err(_) => {
-                self.waiting.borrow_mut().add(cx);
+                self.waiters.borrow_mut().add(cx);
                 Poll::Pending
             }
         })
@@ -57,6 +55,6 @@ impl<T> Drop for LocalGuard<'_, T> {
     fn drop(&mut self) {
         // Release the value before waking the tasks that wait for it.
         self.value = None;
-        self.waiting.borrow_mut().wake();
+        self.waiters.borrow_mut().wake();
     }
 }

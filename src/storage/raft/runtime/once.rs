@@ -8,7 +8,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-/// Creates pairs of [`OnceSender`] and [`OnceReceiver`].
 #[derive(Debug)]
 pub struct Once;
 
@@ -16,15 +15,13 @@ pub struct Once;
 struct Slot<T> {
     value: Option<T>,
     receiver: Option<Waker>,
-    sender_gone: bool,
-    receiver_gone: bool,
+    sender_dropped: bool,
+    receiver_dropped: bool,
 }
 
-/// The sender.
 #[derive(Debug)]
 pub struct OnceSender<T>(Rc<RefCell<Slot<T>>>);
 
-/// The receiver.
 #[derive(Debug)]
 pub struct OnceReceiver<T>(Rc<RefCell<Slot<T>>>);
 
@@ -40,9 +37,8 @@ impl fmt::Display for SenderDropped {
 
 impl std::error::Error for SenderDropped {}
 
-/// Creates a channel for one value.
 pub fn once<T>() -> (OnceSender<T>, OnceReceiver<T>) {
-    let slot = Slot { value: None, receiver: None, sender_gone: false, receiver_gone: false };
+    let slot = Slot { value: None, receiver: None, sender_dropped: false, receiver_dropped: false };
     let slot = Rc::new(RefCell::new(slot));
     (OnceSender(slot.clone()), OnceReceiver(slot))
 }
@@ -59,12 +55,9 @@ impl Oneshot for Once {
 
 impl<T> OnceSender<T> {
     /// Sends the value. Returns it if the receiver was dropped.
-    ///
-    /// # Errors
-    /// The receiver was dropped.
     pub fn put(self, value: T) -> Result<(), T> {
         let mut slot = self.0.borrow_mut();
-        if slot.receiver_gone {
+        if slot.receiver_dropped {
             return Err(value);
         }
         slot.value = Some(value);
@@ -82,7 +75,7 @@ impl<T> OneshotSender<T> for OnceSender<T> {
 impl<T> Drop for OnceSender<T> {
     fn drop(&mut self) {
         let mut slot = self.0.borrow_mut();
-        slot.sender_gone = true;
+        slot.sender_dropped = true;
         let receiver = slot.receiver.take();
         drop(slot);
         if let Some(waker) = receiver {
@@ -99,7 +92,7 @@ impl<T> Future for OnceReceiver<T> {
         if let Some(value) = slot.value.take() {
             return Poll::Ready(Ok(value));
         }
-        if slot.sender_gone {
+        if slot.sender_dropped {
             return Poll::Ready(Err(SenderDropped));
         }
         slot.receiver = Some(cx.waker().clone());
@@ -109,6 +102,6 @@ impl<T> Future for OnceReceiver<T> {
 
 impl<T> Drop for OnceReceiver<T> {
     fn drop(&mut self) {
-        self.0.borrow_mut().receiver_gone = true;
+        self.0.borrow_mut().receiver_dropped = true;
     }
 }

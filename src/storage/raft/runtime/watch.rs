@@ -1,15 +1,14 @@
 //! A channel that holds the latest value, for tasks of one thread that wait for changes.
 
-use super::Sleepers;
+use super::WakerSet;
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use std::cell::{Cell, Ref, RefCell};
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-/// Creates such channels.
 #[derive(Debug)]
-pub struct Watched;
+pub struct LocalWatch;
 
 #[derive(Debug)]
 struct Shared<T> {
@@ -17,30 +16,28 @@ struct Shared<T> {
     version: Cell<u64>,
     senders: Cell<usize>,
     receivers: Cell<usize>,
-    waiting: RefCell<Sleepers>,
+    waiters: RefCell<WakerSet>,
 }
 
 impl<T> Shared<T> {
     fn changed(&self) {
         self.version.set(self.version.get() + 1);
-        self.waiting.borrow_mut().wake();
+        self.waiters.borrow_mut().wake();
     }
 }
 
-/// Sets the value.
 #[derive(Debug)]
-pub struct WatchedSender<T>(Rc<Shared<T>>);
+pub struct LocalWatchSender<T>(Rc<Shared<T>>);
 
-/// Reads the value and waits for changes.
 #[derive(Debug)]
-pub struct WatchedReceiver<T> {
+pub struct LocalWatchReceiver<T> {
     shared: Rc<Shared<T>>,
     seen: u64,
 }
 
-impl Watch for Watched {
-    type Sender<T> = WatchedSender<T>;
-    type Receiver<T> = WatchedReceiver<T>;
+impl Watch for LocalWatch {
+    type Sender<T> = LocalWatchSender<T>;
+    type Receiver<T> = LocalWatchReceiver<T>;
     type Ref<'a, T: 'a> = Ref<'a, T>;
 
     fn channel<T>(value: T) -> (Self::Sender<T>, Self::Receiver<T>) {
@@ -49,13 +46,13 @@ impl Watch for Watched {
             version: Cell::new(0),
             senders: Cell::new(1),
             receivers: Cell::new(1),
-            waiting: RefCell::default(),
+            waiters: RefCell::default(),
         });
-        (WatchedSender(shared.clone()), WatchedReceiver { shared, seen: 0 })
+        (LocalWatchSender(shared.clone()), LocalWatchReceiver { shared, seen: 0 })
     }
 }
 
-impl<T> WatchSender<Watched, T> for WatchedSender<T> {
+impl<T> WatchSender<LocalWatch, T> for LocalWatchSender<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
         if self.0.receivers.get() == 0 {
             return Err(SendError(value));
@@ -81,29 +78,29 @@ impl<T> WatchSender<Watched, T> for WatchedSender<T> {
         self.0.value.borrow()
     }
 
-    fn subscribe(&self) -> WatchedReceiver<T> {
+    fn subscribe(&self) -> LocalWatchReceiver<T> {
         self.0.receivers.set(self.0.receivers.get() + 1);
-        WatchedReceiver { shared: self.0.clone(), seen: self.0.version.get() }
+        LocalWatchReceiver { shared: self.0.clone(), seen: self.0.version.get() }
     }
 }
 
-impl<T> Clone for WatchedSender<T> {
+impl<T> Clone for LocalWatchSender<T> {
     fn clone(&self) -> Self {
         self.0.senders.set(self.0.senders.get() + 1);
         Self(self.0.clone())
     }
 }
 
-impl<T> Drop for WatchedSender<T> {
+impl<T> Drop for LocalWatchSender<T> {
     fn drop(&mut self) {
         self.0.senders.set(self.0.senders.get() - 1);
         if self.0.senders.get() == 0 {
-            self.0.waiting.borrow_mut().wake();
+            self.0.waiters.borrow_mut().wake();
         }
     }
 }
 
-impl<T> WatchReceiver<Watched, T> for WatchedReceiver<T> {
+impl<T> WatchReceiver<LocalWatch, T> for LocalWatchReceiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         poll_fn(|cx| {
             let version = self.shared.version.get();
@@ -114,7 +111,7 @@ impl<T> WatchReceiver<Watched, T> for WatchedReceiver<T> {
             if self.shared.senders.get() == 0 {
                 return Poll::Ready(Err(RecvError(())));
             }
-            self.shared.waiting.borrow_mut().add(cx);
+            self.shared.waiters.borrow_mut().add(cx);
             Poll::Pending
         })
         .await
@@ -130,14 +127,14 @@ impl<T> WatchReceiver<Watched, T> for WatchedReceiver<T> {
     }
 }
 
-impl<T> Clone for WatchedReceiver<T> {
+impl<T> Clone for LocalWatchReceiver<T> {
     fn clone(&self) -> Self {
         self.shared.receivers.set(self.shared.receivers.get() + 1);
         Self { shared: self.shared.clone(), seen: self.seen }
     }
 }
 
-impl<T> Drop for WatchedReceiver<T> {
+impl<T> Drop for LocalWatchReceiver<T> {
     fn drop(&mut self) {
         self.shared.receivers.set(self.shared.receivers.get() - 1);
     }

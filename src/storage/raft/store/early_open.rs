@@ -11,7 +11,7 @@ use super::redb_file::{FileError, META};
 use super::state_file::{self, Cursor, Head, RecordBatch, read_head};
 use super::worker::WorkerState;
 use crate::raft::encoding::Totals;
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::files::{Files, Overlay};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use nacre_runtime::process::memory;
@@ -43,7 +43,6 @@ impl Verified {
     /// redb's progress value after which all pages have been checked: its second pass begins.
     const PAGES_CHECKED: f64 = 0.5;
 
-    /// Creates both ends.
     pub fn new() -> (Self, VerifiedWaiter) {
         let ((signal, receiver), (opening, opened)) = (sync_channel(1), sync_channel(1));
         let verified = Self { signal, opened, rolled_back: Cell::new(false) };
@@ -80,7 +79,6 @@ impl fmt::Debug for EarlyOpen {
 }
 
 impl EarlyOpen {
-    /// Creates it without opening the file.
     pub fn new(shared: &StoreContext) -> Self {
         Self { files: shared.files.clone(), open: None, closed: Arc::default() }
     }
@@ -104,18 +102,14 @@ impl EarlyOpen {
     }
 
     /// As [`StateFile::load`](super::StateFile::load).
-    ///
-    /// # Errors
-    /// Any error; see [`open`](Self::open).
     pub fn load(
         &mut self,
         cursor: Option<Cursor>,
-        found: Totals,
+        totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
-        self.read(|txn| state_file::read_batch(txn, cursor, found))
+        self.read(|txn| state_file::read_batch(txn, cursor, totals))
     }
 
-    /// Closes the file.
     pub fn close(&mut self) {
         // Without this, redb would write a final commit that nothing needs.
         self.closed.store(true, Ordering::Release);

@@ -2,7 +2,7 @@
 
 use super::StoreContext;
 use super::redb_file::FileError;
-use crate::raft::fault::{StoreError, is_full};
+use crate::raft::error::{StoreError, is_full};
 
 /// Keeps a file's first error; later ones are usually its consequence.
 #[derive(Debug)]
@@ -13,7 +13,6 @@ pub struct FirstError {
 }
 
 impl FirstError {
-    /// Creates it without an error.
     pub fn new(shared: &StoreContext, name: &'static str) -> Self {
         Self { shared: shared.clone(), name, first: None }
     }
@@ -34,7 +33,7 @@ impl FirstError {
         }
         let path = self.display_path();
         let store_error = match file_error {
-            FileError::Redb(redb::Error::Io(error)) => self.io(operation, &error),
+            FileError::Redb(redb::Error::Io(error)) => self.classify_io(operation, &error),
             FileError::Redb(redb::Error::Corrupted(reason)) => corrupt(&path, &reason),
             FileError::Redb(
                 error @ (redb::Error::TableDoesNotExist(_)
@@ -54,8 +53,7 @@ impl FirstError {
         store_error
     }
 
-    /// Classifies an I/O error.
-    pub fn io(&self, operation: &str, error: &std::io::Error) -> StoreError {
+    pub fn classify_io(&self, operation: &str, error: &std::io::Error) -> StoreError {
         let path = self.display_path();
         if self.shared.health.is_latched() {
             StoreError::Latched(format!(

@@ -5,7 +5,7 @@
 //! allocate and record new space.
 
 mod layout;
-pub(crate) mod older;
+pub(crate) mod legacy;
 pub(crate) mod replay;
 
 use super::StoreContext;
@@ -14,9 +14,9 @@ use super::redb_file::{FileError, Identity};
 use super::worker::WorkerState;
 use crate::raft::counters::Counters;
 use crate::raft::encoding::{
-    EntryAssembler, StoredEntry, first_key, index_of, put_log_id, put_vote,
+    EntryAssembler, StoredEntry, entry_index, first_key, put_log_id, put_vote,
 };
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::files::{GuardedFile, random, sync_and_drop_cache};
 use crate::raft::limits::{
     LOG_BUFFER_BYTES, LOG_FREE_SLOTS_MAX, LOG_READ_BYTES_MAX, RELEASE_MEMORY_LOG_BYTES,
@@ -35,18 +35,17 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-/// The file's name.
 pub const NAME: &str = "log.wal";
 
 /// The name of the log of earlier versions.
-pub const LEGACY_NAME: &str = older::NAME;
+pub const LEGACY_NAME: &str = legacy::NAME;
 
-/// Its name until it is complete.
+/// The file's name while it is being created.
 const TEMP_NAME: &str = "log.wal.new";
 
 /// The contents of the log when it was opened.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedLog {
     pub identity: Identity,
     /// The file was created just now.
     pub is_new: bool,
@@ -68,18 +67,14 @@ pub struct LogFile {
 }
 
 impl LogFile {
-    /// Creates it without opening the file.
     pub fn new(shared: &StoreContext) -> Self {
         let first_error = FirstError::new(shared, NAME);
         Self { shared: shared.clone(), first_error, open: None, handled_bytes: 0 }
     }
 
     /// Whether a log exists, of this or an earlier version.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     pub fn exists(files: &dyn crate::raft::Files) -> io::Result<bool> {
-        Ok(files.exists(NAME)? || files.exists(older::NAME)?)
+        Ok(files.exists(NAME)? || files.exists(legacy::NAME)?)
     }
 
     /// Opens the file. Creates it with this identity if it does not exist, unless there is a
@@ -87,15 +82,19 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors; another format; a gap between entries; a wrong checksum.
-    pub fn open(&mut self, fresh: Identity, has_state: bool) -> Result<Opened, StoreError> {
+    pub fn open(
+        &mut self,
+        new_identity: Identity,
+        has_state: bool,
+    ) -> Result<OpenedLog, StoreError> {
         self.first_error.clear();
         self.open = None;
         let files = self.shared.files.clone();
         let file_exists = |name| files.exists(name);
         let (exists, has_legacy) =
-            match file_exists(NAME).and_then(|ours| Ok((ours, file_exists(older::NAME)?))) {
+            match file_exists(NAME).and_then(|ours| Ok((ours, file_exists(legacy::NAME)?))) {
                 Ok(found) => found,
-                Err(error) => return Err(self.first_error.io("look for", &error)),
+                Err(error) => return Err(self.first_error.classify_io("look for", &error)),
             };
         if !exists && !has_legacy && has_state {
             return Err(StoreError::Corrupt(format!(
@@ -103,20 +102,21 @@ impl LogFile {
                  data directory from a backup"
             )));
         }
-        let older = if has_legacy && !exists { Some(older::read(&self.shared)?) } else { None };
-        let created = match (exists, &older) {
+        let legacy_log =
+            if has_legacy && !exists { Some(legacy::read(&self.shared)?) } else { None };
+        let created = match (exists, &legacy_log) {
             (true, _) => Ok(()),
-            (false, Some(older)) => self.create(older.identity, Some(older)),
-            (false, None) => self.create(fresh, None),
+            (false, Some(legacy_log)) => self.create(legacy_log.identity, Some(legacy_log)),
+            (false, None) => self.create(new_identity, None),
         };
-        let opened = created.and_then(|()| self.open_existing(!exists && older.is_none()));
+        let opened = created.and_then(|()| self.open_existing(!exists && legacy_log.is_none()));
         let opened = opened.map_err(|file_error| self.first_error.record("open", file_error))?;
         if has_legacy {
             // The log is complete in the new file; the old one only takes space.
             self.shared
                 .files
-                .remove(older::NAME)
-                .map_err(|error| self.first_error.io("clear", &error))?;
+                .remove(legacy::NAME)
+                .map_err(|error| self.first_error.classify_io("clear", &error))?;
         }
         // The buffers used for reading are freed now. The entries are freed later by their users,
         // so the next idle maintenance returns memory once more.
@@ -130,24 +130,25 @@ impl LogFile {
         GuardedFile::new(file, health, counters, |counters| &counters.log_file_bytes)
     }
 
-    fn open_existing(&mut self, is_new: bool) -> Result<Opened, FileError> {
+    fn open_existing(&mut self, is_new: bool) -> Result<OpenedLog, FileError> {
         let files = self.shared.files.clone();
         let file = self.guard(files.open(NAME)?);
         sync_and_drop_cache(&*files, NAME, &file)?;
         let head = replay::read_head(&file)?;
-        let mut found = replay::read(&file, &head, &mut |what| Err(FileError::Invalid(what)))?;
-        let end = head.slot_at(found.slot_count);
+        let mut replayed =
+            replay::read(&file, &head, &mut |problem| Err(FileError::Invalid(problem)))?;
+        let end = head.slot_offset(replayed.slot_count);
         if file.len()? > end {
             // A slot whose creation was interrupted. Remove it, so that its contents do not
             // reappear in the next new slot.
             file.set_len(end)?;
             file.sync_data()?;
         }
-        let ReplayedLog { vote, purged, .. } = found;
-        let entries = std::mem::take(&mut found.entries);
+        let ReplayedLog { vote, purged, .. } = replayed;
+        let entries = std::mem::take(&mut replayed.entries);
         let identity = head.identity;
-        self.open = Some(OpenLog::new(file, head, self.shared.counters.clone(), found));
-        Ok(Opened { identity, is_new, vote, purged, entries })
+        self.open = Some(OpenLog::new(file, head, self.shared.counters.clone(), replayed));
+        Ok(OpenedLog { identity, is_new, vote, purged, entries })
     }
 
     /// Creates the file under a temporary name, copies the contents of an older log if there is
@@ -155,7 +156,7 @@ impl LogFile {
     fn create(
         &mut self,
         identity: Identity,
-        older: Option<&older::LegacyLog>,
+        legacy_log: Option<&legacy::LegacyLog>,
     ) -> Result<(), FileError> {
         let files = self.shared.files.clone();
         let file = self.guard(files.create(TEMP_NAME)?);
@@ -164,13 +165,13 @@ impl LogFile {
         file.set_len(BLOCK_BYTES as u64)?;
         file.write(0, &head.encode())?;
         let mut open = OpenLog::empty(file, head, self.shared.counters.clone());
-        if let Some(older) = older {
-            open.vote = older.vote;
-            open.purged = older.purged;
+        if let Some(legacy_log) = legacy_log {
+            open.vote = legacy_log.vote;
+            open.purged = legacy_log.purged;
         }
         open.next_slot()?;
-        if let Some(older) = older {
-            open.append(&older.entries)?;
+        if let Some(legacy_log) = legacy_log {
+            open.append(&legacy_log.entries)?;
         }
         files.publish(TEMP_NAME, NAME)?;
         Ok(())
@@ -178,31 +179,22 @@ impl LogFile {
 
     /// Closes the file and opens it again, after the disk was full. Its last entry may be one that
     /// was never acknowledged.
-    ///
-    /// # Errors
-    /// As [`open`](Self::open).
-    pub fn reopen(&mut self) -> Result<Opened, StoreError> {
+    pub fn reopen(&mut self) -> Result<OpenedLog, StoreError> {
         self.open = None;
         let exists = self.shared.files.exists(NAME);
-        if !exists.map_err(|error| self.first_error.io("look for", &error))? {
+        if !exists.map_err(|error| self.first_error.classify_io("look for", &error))? {
             return Err(StoreError::Corrupt(format!("{NAME} was deleted while nacre was running")));
         }
         self.open(Identity { node: 0, cluster: 0 }, true)
     }
 
     /// Appends entries. They are on the disk when this returns.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn append(&mut self, entries: &[StoredEntry]) -> Result<(), StoreError> {
         self.handled_bytes += entries.iter().map(StoredEntry::len).sum::<usize>();
         self.write("append", |open| open.append(entries))
     }
 
     /// Saves a vote. It is on the disk when this returns.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn save_vote(&mut self, vote: &Vote) -> Result<(), StoreError> {
         self.write("vote", |open| {
             open.begin()?;
@@ -214,9 +206,6 @@ impl LogFile {
     }
 
     /// Removes all entries from this index on.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn truncate(&mut self, from: u64) -> Result<(), StoreError> {
         self.write("truncate", |open| {
             while open.rows.back().is_some_and(|row| row.key >= first_key(from)) {
@@ -238,9 +227,6 @@ impl LogFile {
 
     /// Purges up to an entry that the log does not have, because a snapshot was installed and the
     /// log continues after it. This must be on the disk before anything is appended.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn purge_now(&mut self, upto: LogId) -> Result<(), StoreError> {
         self.write("purge", |open| {
             open.purge(upto);
@@ -263,9 +249,6 @@ impl LogFile {
     }
 
     /// Closes the file cleanly.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn close(&mut self) -> Result<(), StoreError> {
         if self.open.is_none() {
             return Ok(());
@@ -313,7 +296,6 @@ impl WorkerState for LogFile {
     }
 }
 
-/// The open file.
 #[derive(Debug)]
 struct OpenLog {
     file: GuardedFile,
@@ -332,7 +314,7 @@ struct OpenLog {
     free: BTreeSet<u32>,
     slot_count: u32,
     /// The offset of the next commit in the last slot, and its number.
-    at: usize,
+    next_offset: usize,
     next_commit: u64,
     /// The buffer of the next commit, which begins with space for its header.
     buffer: Vec<u8>,
@@ -352,7 +334,7 @@ impl OpenLog {
             slots: VecDeque::new(),
             free: BTreeSet::new(),
             slot_count: 0,
-            at: head.slot_bytes,
+            next_offset: head.slot_bytes,
             next_commit: 0,
             buffer: vec![0; COMMIT_HEAD_BYTES],
         }
@@ -362,19 +344,19 @@ impl OpenLog {
         file: GuardedFile,
         head: FileHeader,
         counters: Arc<Counters>,
-        found: ReplayedLog,
+        replayed: ReplayedLog,
     ) -> Self {
-        let live: BTreeSet<u32> = found.slots.iter().map(|slot| slot.slot).collect();
+        let live: BTreeSet<u32> = replayed.slots.iter().map(|slot| slot.slot).collect();
         Self {
-            vote: found.vote,
-            purged: found.purged,
-            torn_from: found.torn_from,
-            rows: found.rows,
-            slots: found.slots,
-            free: (0..found.slot_count).filter(|slot| !live.contains(slot)).collect(),
-            slot_count: found.slot_count,
-            at: found.at,
-            next_commit: found.next_commit,
+            vote: replayed.vote,
+            purged: replayed.purged,
+            torn_from: replayed.torn_from,
+            rows: replayed.rows,
+            slots: replayed.slots,
+            free: (0..replayed.slot_count).filter(|slot| !live.contains(slot)).collect(),
+            slot_count: replayed.slot_count,
+            next_offset: replayed.next_offset,
+            next_commit: replayed.next_commit,
             ..Self::empty(file, head, counters)
         }
     }
@@ -385,8 +367,8 @@ impl OpenLog {
             entry.write(|key, bytes, fill| {
                 self.reserve(bytes)?;
                 let slot = self.slots.back_mut().expect("there is always one");
-                slot.end_index = slot.end_index.max(index_of(key) + 1);
-                let offset = self.at + self.buffer.len() + RECORD_HEAD_BYTES;
+                slot.end_index = slot.end_index.max(entry_index(key) + 1);
+                let offset = self.next_offset + self.buffer.len() + RECORD_HEAD_BYTES;
                 self.rows.push_back(RowLocation {
                     key,
                     slot: slot.slot,
@@ -403,7 +385,7 @@ impl OpenLog {
     fn purge(&mut self, upto: LogId) {
         self.purged = Some(upto);
         self.purge_unsaved = true;
-        while self.rows.front().is_some_and(|row| index_of(row.key) <= upto.index()) {
+        while self.rows.front().is_some_and(|row| entry_index(row.key) <= upto.index()) {
             self.rows.pop_front();
         }
     }
@@ -432,7 +414,7 @@ impl OpenLog {
     /// a new slot.
     fn reserve(&mut self, bytes: usize) -> Result<(), FileError> {
         let needed = self.buffer.len() + RECORD_HEAD_BYTES + bytes;
-        if needed > self.head.slot_bytes - self.at {
+        if needed > self.head.slot_bytes - self.next_offset {
             self.commit()?;
             self.next_slot()?;
         }
@@ -447,23 +429,24 @@ impl OpenLog {
         let slot = self.slots.back().expect("there is always one");
         CommitHeader::encode(&self.head, slot.number, self.next_commit, &mut self.buffer);
         self.buffer.resize(self.buffer.len().next_multiple_of(BLOCK_BYTES), 0);
-        self.file.write(self.head.slot_at(slot.slot) + self.at as u64, &self.buffer)?;
+        self.file
+            .write(self.head.slot_offset(slot.slot) + self.next_offset as u64, &self.buffer)?;
         self.file.sync_data()?;
         self.counters.commits.add(1);
-        self.at += self.buffer.len();
+        self.next_offset += self.buffer.len();
         self.next_commit += 1;
         self.buffer.truncate(COMMIT_HEAD_BYTES);
         self.buffer.shrink_to(LOG_BUFFER_BYTES);
         Ok(())
     }
 
-    /// Continues in an unused slot. The head is synced before anything is written to the slot;
-    /// until then the slot keeps its old meaning.
+    /// Continues in an unused slot. Its header is synced before anything else is written to it;
+    /// until then the slot's old contents remain valid.
     fn next_slot(&mut self) -> Result<(), FileError> {
         self.free_purged();
         let slot = match self.free.pop_first() {
             Some(slot) => slot,
-            None => self.make_slot()?,
+            None => self.allocate_slot()?,
         };
         let number = self.slots.back().map_or(1, |last| last.number + 1);
         let head = SlotHeader {
@@ -472,23 +455,23 @@ impl OpenLog {
             vote: self.vote,
             purged: self.purged,
         };
-        self.file.write(self.head.slot_at(slot), &head.encode(&self.head))?;
+        self.file.write(self.head.slot_offset(slot), &head.encode(&self.head))?;
         self.file.sync_data()?;
         self.slots.push_back(Slot { slot, number, end_index: 0 });
-        self.at = SLOT_HEAD_BYTES;
+        self.next_offset = SLOT_HEAD_BYTES;
         Ok(())
     }
 
     /// Appends a slot to the file. It is filled with zeros, not only allocated: otherwise a commit
     /// could fail because the disk is full, or wait until the file system has allocated space.
-    fn make_slot(&mut self) -> Result<u32, FileError> {
+    fn allocate_slot(&mut self) -> Result<u32, FileError> {
         let slot = self.slot_count;
-        let (begin, end) = (self.head.slot_at(slot), self.head.slot_at(slot + 1));
+        let (begin, end) = (self.head.slot_offset(slot), self.head.slot_offset(slot + 1));
         self.file.set_len(end)?;
         let zeros = vec![0; SLOT_BYTES_MIN];
-        for at in (begin..end).step_by(zeros.len()) {
-            let left = (end - at).min(zeros.len() as u64) as usize;
-            self.file.write(at, &zeros[..left])?;
+        for offset in (begin..end).step_by(zeros.len()) {
+            let left = (end - offset).min(zeros.len() as u64) as usize;
+            self.file.write(offset, &zeros[..left])?;
         }
         self.slot_count += 1;
         Ok(slot)
@@ -514,7 +497,7 @@ impl OpenLog {
             self.begin()?;
             self.commit()?;
             self.slot_count = slot_count;
-            self.file.set_len(self.head.slot_at(slot_count))?;
+            self.file.set_len(self.head.slot_offset(slot_count))?;
         }
         Ok(())
     }
@@ -527,7 +510,7 @@ impl OpenLog {
         let first = self.rows.partition_point(|row| row.key < first_key(from));
         for row in self.rows.range(first..).take_while(|row| row.key < first_key(to)) {
             part.resize(row.bytes as usize, 0);
-            self.file.read(self.head.slot_at(row.slot) + u64::from(row.offset), &mut part)?;
+            self.file.read(self.head.slot_offset(row.slot) + u64::from(row.offset), &mut part)?;
             if let Some(entry) = assembly.push_row(row.key, &part)? {
                 bytes += entry.len();
                 entries.push(entry);

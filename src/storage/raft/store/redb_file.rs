@@ -6,7 +6,7 @@ use super::first_error::FirstError;
 use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{seal, unseal};
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::files::{Files, GuardedFile, sync_and_drop_cache};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use redb::{
 };
 use std::sync::Arc;
 
-/// The metadata table of each file: its owner, its format, and single values.
+/// The metadata table of each file: its identity, its format version, and single values.
 pub const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 
 /// Key of the version of our encoding in the file.
@@ -43,7 +43,7 @@ const IDENTITY: &str = "identity";
 /// never empty.
 pub const EMPTY: &str = "the file is empty";
 
-/// The owner of a data directory. Created at the first start, never changed.
+/// Identifies the node and cluster of a data directory. Created at the first start, never changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     /// The id of this node in its group; never 0.
@@ -98,20 +98,19 @@ pub struct StoreFile {
     length: fn(&Counters) -> &Count,
     open: Option<Database>,
     /// The file has an older format version.
-    is_older: bool,
+    needs_upgrade: bool,
     first_error: FirstError,
 }
 
 impl StoreFile {
-    /// Creates it without opening the file. `length` selects the gauge that shows the file's
-    /// length.
+    /// Does not open the file. `length` selects the gauge that reports the file's length.
     pub fn new(shared: &StoreContext, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
         Self {
             shared: shared.clone(),
             name,
             length,
             open: None,
-            is_older: false,
+            needs_upgrade: false,
             first_error: FirstError::new(shared, name),
         }
     }
@@ -120,7 +119,6 @@ impl StoreFile {
         &self.shared.files
     }
 
-    /// The counters for the metrics.
     pub fn counters(&self) -> &Counters {
         &self.shared.counters
     }
@@ -130,19 +128,14 @@ impl StoreFile {
         self.files().free_bytes()
     }
 
-    /// Whether the file exists.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     pub fn exists(&self) -> Result<bool, StoreError> {
-        self.files().exists(self.name).map_err(|error| self.first_error.io("look for", &error))
+        self.files()
+            .exists(self.name)
+            .map_err(|error| self.first_error.classify_io("look for", &error))
     }
 
     /// Creates the file under a temporary name, fills it, and renames it. So the file exists
     /// completely or not at all.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn create(
         &mut self,
         identity: Identity,
@@ -152,7 +145,7 @@ impl StoreFile {
         let file = self
             .files()
             .create(&temp_name)
-            .map_err(|error| self.first_error.io("create", &error))?;
+            .map_err(|error| self.first_error.classify_io("create", &error))?;
         self.open_with(file, None)?;
         self.write("create", false, |txn| {
             let mut meta = txn.open_table(META)?;
@@ -165,19 +158,21 @@ impl StoreFile {
         })?;
         self.files()
             .publish(&temp_name, self.name)
-            .map_err(|error| self.first_error.io("name", &error))
+            .map_err(|error| self.first_error.classify_io("name", &error))
     }
 
-    /// Opens the file, repairs it after a crash, and returns its owner. `verified` is signalled
+    /// Opens the file, repairs it after a crash, and returns its identity. `verified` is signalled
     /// when all pages have been checked.
     ///
     /// # Errors
     /// Disk errors; a newer format; invalid contents.
     pub fn open(&mut self, verified: Option<Verified>) -> Result<Identity, StoreError> {
         self.first_error.clear();
-        let file =
-            self.files().open(self.name).map_err(|error| self.first_error.io("open", &error))?;
-        if file.len().map_err(|error| self.first_error.io("open", &error))? == 0 {
+        let file = self
+            .files()
+            .open(self.name)
+            .map_err(|error| self.first_error.classify_io("open", &error))?;
+        if file.len().map_err(|error| self.first_error.classify_io("open", &error))? == 0 {
             // redb would create a new database in an empty file.
             return Err(self.record_error("open", FileError::Invalid(EMPTY.to_owned())));
         }
@@ -185,26 +180,26 @@ impl StoreFile {
         self.identity()
     }
 
-    /// `old` is `None` for a new file. For an existing one it holds the signal to send when all
-    /// pages have been checked, if there is a receiver.
+    /// `existing` is `None` for a new file. For an existing one it holds the signal to send when
+    /// all pages have been checked, if there is a receiver.
     fn open_with(
         &mut self,
         file: Box<dyn StorageBackend>,
-        old: Option<Option<Verified>>,
+        existing: Option<Option<Verified>>,
     ) -> Result<(), StoreError> {
         let StoreContext { health, counters, .. } = self.shared.clone();
         let guard = GuardedFile::new(file, health, counters, self.length);
-        if old.is_some() {
+        if existing.is_some() {
             sync_and_drop_cache(&**self.files(), self.name, &guard)
-                .map_err(|error| self.first_error.io("open", &error))?;
+                .map_err(|error| self.first_error.classify_io("open", &error))?;
         }
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
         // Read every page and check its checksum. A plain open trusts a file that was closed
         // cleanly, and a flipped bit in its free list would let redb overwrite pages that are in
         // use.
-        builder.set_check_integrity_on_open(old.is_some());
-        if let Some(verified) = old.flatten() {
+        builder.set_check_integrity_on_open(existing.is_some());
+        if let Some(verified) = existing.flatten() {
             builder.set_repair_callback(move |session| verified.on_progress(session));
         }
         let opened = builder.create_with_backend(guard);
@@ -212,38 +207,37 @@ impl StoreFile {
         Ok(())
     }
 
-    /// Reads the owner of the file.
     fn identity(&mut self) -> Result<Identity, StoreError> {
         let (identity, format) = self.read("look at", |txn| {
             let meta = txn.open_table(META)?;
             Ok((read_identity(&meta)?, read_format(&meta)?))
         })?;
-        self.is_older = format < FORMAT_BASE;
+        self.needs_upgrade = format < FORMAT_BASE;
         Ok(identity)
     }
 
-    /// Runs one transaction, which is durable when this returns. `speed_up_checks` makes it slower,
-    /// but the next start after a crash faster (redb's quick repair).
+    /// Runs one transaction, which is durable when this returns. `quick_repair` makes it slower,
+    /// but speeds up the next start after a crash.
     ///
     /// # Errors
     /// Disk errors, or the error of `work`. Then nothing was written.
     pub fn write<T>(
         &mut self,
         operation: &str,
-        quick: bool,
+        quick_repair: bool,
         work: impl FnOnce(&WriteTransaction) -> Result<T, FileError>,
     ) -> Result<T, StoreError> {
         let result = (|| {
             let mut txn = self.database()?.begin_write()?;
-            txn.set_quick_repair(quick);
-            if self.is_older {
+            txn.set_quick_repair(quick_repair);
+            if self.needs_upgrade {
                 put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
             }
             let value = work(&txn)?;
             txn.commit()?;
             Ok(value)
         })();
-        self.is_older &= result.is_err();
+        self.needs_upgrade &= result.is_err();
         result.map_err(|error| self.record_error(operation, error))
     }
 
@@ -253,29 +247,21 @@ impl StoreFile {
     }
 
     /// Begins a transaction that the caller commits.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn begin(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
-        let begun = self.database().and_then(|open| {
+        let result = self.database().and_then(|open| {
             let txn = open.begin_write()?;
             put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
             Ok(txn)
         });
-        begun.map_err(|error| self.record_error(operation, error))
+        result.map_err(|error| self.record_error(operation, error))
     }
 
     /// Begins a read transaction. Later writes do not change what it sees.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn begin_read(&mut self, operation: &str) -> Result<ReadTransaction, StoreError> {
-        let begun = self.database().and_then(|open| Ok(open.begin_read()?));
-        begun.map_err(|error| self.record_error(operation, error))
+        let result = self.database().and_then(|open| Ok(open.begin_read()?));
+        result.map_err(|error| self.record_error(operation, error))
     }
 
-    /// Runs one read transaction.
-    ///
     /// # Errors
     /// Disk errors; invalid contents.
     pub fn read<T>(
@@ -293,9 +279,6 @@ impl StoreFile {
     }
 
     /// Closes the file cleanly, or as far as possible after an error.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn close(&mut self) -> Result<(), StoreError> {
         match self.open.take() {
             Some(open) => open.close().map_err(|error| self.record_error("close", error.into())),
@@ -309,7 +292,7 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
     let format = get_meta(meta, FORMAT)?.ok_or("the format version is missing".to_owned())?;
     let format = format.as_ref().try_into().map(u32::from_le_bytes);
     match format.map_err(|_| "the format version is truncated".to_owned())? {
-        known @ FORMAT_OLDEST..=FORMAT_VERSION => Ok(known),
+        supported @ FORMAT_OLDEST..=FORMAT_VERSION => Ok(supported),
         newer if newer > FORMAT_VERSION => {
             Err(DecodeError::NewerFormat { found: newer, supported: FORMAT_VERSION }.into())
         }
@@ -317,7 +300,6 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
     }
 }
 
-/// Writes the format version of the file.
 pub fn put_format(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     version: u32,
@@ -325,7 +307,7 @@ pub fn put_format(
     put_meta(meta, FORMAT, &version.to_le_bytes())
 }
 
-/// The owner of the file. Also checks the format version.
+/// Reads the identity and checks the format version.
 pub fn read_identity(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Identity, FileError> {
@@ -350,7 +332,6 @@ pub fn get_meta(
     }
 }
 
-/// Writes a value to the metadata table.
 pub fn put_meta(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     key: &str,

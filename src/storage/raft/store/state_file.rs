@@ -13,7 +13,7 @@ use crate::raft::encoding::{
     Totals, put_chunk, put_log_id, put_stored_membership, record_checksum, table, take_log_id,
     take_stored_membership,
 };
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, READERS_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
@@ -26,10 +26,9 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Instant;
 
-/// Records: from table byte and key to checksum and value.
+/// Maps table byte and key to checksum and value.
 pub const RECORDS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("records");
 
-/// The file's name.
 pub const NAME: &str = "state.redb";
 
 const APPLIED: &str = "applied";
@@ -50,7 +49,6 @@ pub struct Head {
 /// The key after which reading continues.
 pub type Cursor = Vec<u8>;
 
-/// The state file, on its thread.
 #[derive(Debug)]
 pub struct StateFile {
     file: StoreFile,
@@ -63,7 +61,6 @@ pub struct StateFile {
 }
 
 impl StateFile {
-    /// Creates it without opening the file.
     pub fn new(shared: &StoreContext) -> Self {
         Self {
             file: StoreFile::new(shared, NAME, |counters| &counters.state_file_bytes),
@@ -75,22 +72,15 @@ impl StateFile {
         }
     }
 
-    /// Whether a checkpoint file exists.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     pub fn exists(&self) -> Result<bool, StoreError> {
         self.file.exists()
     }
 
     /// Opens the file. Creates it with this identity if it does not exist and `may_create` is set.
     /// `verified` is signalled when all pages of an existing file have been checked.
-    ///
-    /// # Errors
-    /// As [`StoreFile::open`].
     pub fn open(
         &mut self,
-        fresh: Identity,
+        new_identity: Identity,
         may_create: bool,
         verified: Option<Verified>,
     ) -> Result<(Identity, Head), StoreError> {
@@ -104,11 +94,11 @@ impl StateFile {
             ));
         }
         if is_new {
-            self.file.create(fresh, |txn| {
+            self.file.create(new_identity, |txn| {
                 txn.open_table(RECORDS)?;
                 write_head(&mut txn.open_table(META)?, &Head::default())
             })?;
-            return Ok((fresh, Head::default()));
+            return Ok((new_identity, Head::default()));
         }
         let identity = self.file.open(verified)?;
         let head = self.file.read("read", |txn| read_head(&txn.open_table(META)?))?;
@@ -116,9 +106,6 @@ impl StateFile {
     }
 
     /// Closes the file and opens it again, after the disk was full.
-    ///
-    /// # Errors
-    /// As [`open`](Self::open).
     pub fn reopen(&mut self) -> Result<Head, StoreError> {
         self.install = None;
         self.readers.clear();
@@ -134,9 +121,6 @@ impl StateFile {
 
     /// Writes the changes since the last checkpoint, in one durable transaction. Returns the
     /// totals.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn checkpoint(
         &mut self,
         records: &mut [Record],
@@ -178,10 +162,10 @@ impl StateFile {
     pub fn load(
         &mut self,
         cursor: Option<Cursor>,
-        found: Totals,
+        totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
         self.should_release_memory = true;
-        self.file.read("load", |txn| read_batch(txn, cursor, found))
+        self.file.read("load", |txn| read_batch(txn, cursor, totals))
     }
 
     /// Reads some records of one table from the last checkpoint, and passes them to `read` in the
@@ -198,17 +182,19 @@ impl StateFile {
         self.file.read("read records", |txn| {
             let table = txn.open_table(RECORDS)?;
             let mut all = Vec::with_capacity(keys.len());
-            let mut full = Vec::new();
-            for (at, key) in keys.iter().enumerate() {
-                full.clear();
-                full.push(table_id as u8);
-                full.extend_from_slice(key);
-                let stored = table.get(full.as_slice())?;
+            let mut full_key = Vec::new();
+            for (index, key) in keys.iter().enumerate() {
+                full_key.clear();
+                full_key.push(table_id as u8);
+                full_key.extend_from_slice(key);
+                let stored = table.get(full_key.as_slice())?;
                 let value = match &stored {
-                    Some(stored) => Some(check_record(&full, stored.value())?.value),
+                    Some(stored) => Some(check_record(&full_key, stored.value())?.value),
                     None => None,
                 };
-                all.push(read(at, value).map_err(|error| FileError::Invalid(error.to_string()))?);
+                all.push(
+                    read(index, value).map_err(|error| FileError::Invalid(error.to_string()))?,
+                );
             }
             Ok(all)
         })
@@ -244,21 +230,16 @@ impl StateFile {
     ) -> Result<(Bytes, Option<Cursor>), StoreError> {
         let closed = || StoreError::Rejected("the snapshot is closed".to_owned());
         let txn = self.readers.get(&reader).ok_or_else(closed)?;
-        let (rows, cursor) = rows(txn, cursor, Part::All)
+        let (rows, cursor) = read_rows(txn, cursor, TableSet::All)
             .map_err(|error| self.file.record_error("read a snapshot", error))?;
         let records = rows.iter().map(|row| (row.key[0], &row.key[1..], &row.value[..]));
         Ok((put_chunk(records), cursor))
     }
 
-    /// Closes a reader.
     pub fn close_reader(&mut self, reader: u64) {
         self.readers.remove(&reader);
     }
 
-    /// Closes the file cleanly.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn close(&mut self) -> Result<(), StoreError> {
         self.install = None;
         self.readers.clear();
@@ -266,7 +247,8 @@ impl StateFile {
     }
 
     fn check_space(&mut self) {
-        if self.space_checked_at.is_some_and(|looked| now() - looked < MAINTENANCE_INTERVAL) {
+        if self.space_checked_at.is_some_and(|checked_at| now() - checked_at < MAINTENANCE_INTERVAL)
+        {
             return;
         }
         self.space_checked_at = Some(now());
@@ -302,7 +284,6 @@ impl Row {
     }
 }
 
-/// The parts of a stored record.
 #[derive(Debug)]
 pub struct CheckedRecord<'a> {
     pub table: Table,
@@ -338,32 +319,31 @@ pub type RecordBatch = (Vec<Record>, Option<Cursor>, Totals);
 pub fn read_batch(
     txn: &ReadTransaction,
     cursor: Option<Cursor>,
-    mut found: Totals,
+    mut totals: Totals,
 ) -> Result<RecordBatch, FileError> {
-    let (rows, cursor) = rows(txn, cursor, Part::Loaded)?;
+    let (rows, cursor) = read_rows(txn, cursor, TableSet::Loaded)?;
     for row in &rows {
-        found.add(row.key[0], row.checksum, row.value.len());
+        totals.add(row.key[0], row.checksum, row.value.len());
     }
     if cursor.is_none() {
         let expected = read_head(&txn.open_table(META)?)?.totals.loaded();
-        check_totals(&expected, &found)?;
+        check_totals(&expected, &totals)?;
     }
-    Ok((rows.into_iter().map(Row::into_record).collect(), cursor, found))
+    Ok((rows.into_iter().map(Row::into_record).collect(), cursor, totals))
 }
 
-/// The tables to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Part {
+enum TableSet {
     All,
     /// Those that are loaded at the start.
     Loaded,
 }
 
 /// Reads records after a cursor until they fill a chunk.
-fn rows(
+fn read_rows(
     txn: &ReadTransaction,
     cursor: Option<Cursor>,
-    part: Part,
+    part: TableSet,
 ) -> Result<(Vec<Row>, Option<Cursor>), FileError> {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     const SKIPPED: &[u8] = &[Table::DISK_ONLY as u8];
@@ -375,7 +355,7 @@ fn rows(
     let mut layouts: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
     let from = cursor.as_deref().map_or(Unbounded, Excluded);
-    let (first, second) = if part == Part::Loaded && cursor.as_deref() < Some(SKIPPED) {
+    let (first, second) = if part == TableSet::Loaded && cursor.as_deref() < Some(SKIPPED) {
         ((from, Excluded(SKIPPED)), Some((Included(AFTER_SKIPPED), Unbounded)))
     } else {
         ((from, Unbounded), None)
@@ -468,7 +448,6 @@ fn write_record(
     Ok(())
 }
 
-/// Reads the head of a checkpoint.
 pub fn read_head(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Head, FileError> {

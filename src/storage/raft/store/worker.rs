@@ -1,8 +1,8 @@
 //! One storage thread: receives jobs, and sends one result for each.
 
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::limits::{STORAGE_IDLE, STORAGE_JOBS_MAX};
-use crate::raft::runtime::Sleepers;
+use crate::raft::runtime::WakerSet;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::now;
 use std::any::Any;
@@ -56,12 +56,9 @@ impl<F> fmt::Debug for Thread<F> {
 
 impl<F: WorkerState> Thread<F> {
     /// Starts a thread. It closes its file and ends when the sender of its jobs is dropped.
-    ///
-    /// # Errors
-    /// The thread cannot be created.
     pub fn start(name: &str, state: F, results: Results) -> io::Result<Self> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
-        let runner = Runner { state, inbox, results, maintained: now(), has_failed: false };
+        let runner = Runner { state, inbox, results, maintained_at: now(), has_failed: false };
         #[cfg(test)]
         if nacre_runtime::executor::simulated::is_on() {
             return Ok(Self { jobs, runner: Some(runner) });
@@ -81,7 +78,7 @@ struct Runner<F> {
     state: F,
     inbox: Receiver<(u64, Job<F>)>,
     results: Results,
-    maintained: Instant,
+    maintained_at: Instant,
     /// A job has panicked: redb cannot process the file. In a release build that ends the process.
     /// Otherwise every later job on the file fails.
     has_failed: bool,
@@ -102,7 +99,7 @@ impl<F: WorkerState> Runner<F> {
         }
     }
 
-    /// Returns false if nobody waits for results any more.
+    /// Returns false if the result channel is closed.
     fn run_job(&mut self, ticket: u64, job: Job<F>) -> bool {
         let mut result = Err(failed());
         if !self.has_failed {
@@ -114,7 +111,7 @@ impl<F: WorkerState> Runner<F> {
             return false;
         }
         self.results.core_waker.wake_if_asleep();
-        if now() - self.maintained > STORAGE_IDLE {
+        if now() - self.maintained_at > STORAGE_IDLE {
             self.maintain(false);
         }
         true
@@ -125,7 +122,7 @@ impl<F: WorkerState> Runner<F> {
             let done = catch_unwind(AssertUnwindSafe(|| self.state.maintain(is_idle)));
             self.has_failed = done.is_err();
         }
-        self.maintained = now();
+        self.maintained_at = now();
     }
 }
 
@@ -145,7 +142,7 @@ pub struct Worker<F> {
 #[derive(Debug, Default)]
 struct JobLimiter {
     in_flight: Cell<usize>,
-    waiting: RefCell<Sleepers>,
+    waiters: RefCell<WakerSet>,
 }
 
 /// Counts one unfinished job until dropped.
@@ -155,12 +152,11 @@ pub struct JobPermit(Rc<JobLimiter>);
 impl Drop for JobPermit {
     fn drop(&mut self) {
         self.0.in_flight.set(self.0.in_flight.get() - 1);
-        self.0.waiting.borrow_mut().wake();
+        self.0.waiters.borrow_mut().wake();
     }
 }
 
 impl<F: WorkerState> Worker<F> {
-    /// Takes over a thread.
     pub fn new(thread: Thread<F>) -> Self {
         Self {
             jobs: RefCell::new(Some(thread.jobs)),
@@ -176,7 +172,7 @@ impl<F: WorkerState> Worker<F> {
             if self.limiter.in_flight.get() < STORAGE_JOBS_MAX {
                 return Poll::Ready(());
             }
-            self.limiter.waiting.borrow_mut().add(cx);
+            self.limiter.waiters.borrow_mut().add(cx);
             Poll::Pending
         })
         .await;
@@ -192,7 +188,7 @@ impl<F: WorkerState> Worker<F> {
         self.jobs.borrow().as_ref().is_some_and(|jobs| jobs.try_send((ticket, job)).is_ok())
     }
 
-    /// Runs the job that is being sent after the time that a disk needs.
+    /// Runs the submitted job after a simulated disk latency.
     #[cfg(test)]
     fn run_simulated(&self) {
         let Some(runner) = self.runner.clone() else { return };

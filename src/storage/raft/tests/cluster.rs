@@ -76,23 +76,23 @@ fn run(seed: u64, disks: Disks) -> Result<Summary, String> {
         history.borrow().check(&state, &mut summary)?;
         Ok(summary)
     });
-    outcome.expect("an executor").map_err(|why: String| {
+    outcome.expect("an executor").map_err(|reason: String| {
         format!(
-            "seed {seed}: {why}\nreplay: NACRE_RAFT_SEED={seed} cargo test -p nacre-storage --lib \
+            "seed {seed}: {reason}\nreplay: NACRE_RAFT_SEED={seed} cargo test -p nacre-storage --lib \
              raft::tests::cluster -- --nocapture"
         )
     })
 }
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
 #[test]
 fn writes_are_linearizable_under_faults() {
-    let seeds = match number("NACRE_RAFT_SEED") {
+    let seeds = match env_number("NACRE_RAFT_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("NACRE_RAFT_SEEDS").unwrap_or(SEEDS),
+        None => 0..env_number("NACRE_RAFT_SEEDS").unwrap_or(SEEDS),
     };
     let mut total = Summary::default();
     for seed in seeds.clone() {
@@ -110,10 +110,10 @@ fn writes_are_linearizable_under_faults() {
     }
     println!("{total:?}");
     if seeds.end - seeds.start >= COVERING_SEEDS {
-        let Summary { kills, stops, replaced, stalls, partitions: cuts, .. } = total;
-        let Summary { lost, late, done, rejected: refused, unknown, .. } = total;
-        let faults = [kills, stops, replaced, stalls, cuts, lost, late];
-        let is_idle = faults.contains(&0) || [refused, unknown].contains(&0);
+        let Summary { kills, stops, replaced, stalls, partitions, .. } = total;
+        let Summary { lost, late, done, rejected, unknown, .. } = total;
+        let faults = [kills, stops, replaced, stalls, partitions, lost, late];
+        let is_idle = faults.contains(&0) || [rejected, unknown].contains(&0);
         assert!(!is_idle && done > 100 * COVERING_SEEDS, "these runs prove little: {total:?}");
     }
 }

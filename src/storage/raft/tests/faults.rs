@@ -59,7 +59,7 @@ fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<Toy>)) {
         files.after_power_cut(&mut Seed(seed))
     });
     block_on(async {
-        let group = open(&files).await.unwrap_or_else(|fault| panic!("cut {seed}: {fault}"));
+        let group = open(&files).await.unwrap_or_else(|error| panic!("cut {seed}: {error}"));
         assert_eq!(get(&group, "old"), Some(old), "cut {seed}");
         for key in ["a", "b", "c"] {
             assert_eq!(get(&group, key).as_deref(), Some("1"), "cut {seed}: {key}");
@@ -180,8 +180,8 @@ fn startup_on_full_disk_serves_reads() {
         let was_enough = block_on(async {
             let group = match open(&files).await {
                 Ok(group) => group,
-                Err(fault) => {
-                    assert!(matches!(fault, StoreError::Full(_)), "{fault:?}");
+                Err(error) => {
+                    assert!(matches!(error, StoreError::Full(_)), "{error:?}");
                     return false;
                 }
             };
@@ -268,16 +268,16 @@ fn slow_disk_fills_bounded_queue() {
         let group = open(&files).await.unwrap();
         files.faults(|faults| faults.sync_ms = 200);
         let value = "x".repeat(1 << 20);
-        let refused = Rc::new(Cell::new(0));
+        let rejected = Rc::new(Cell::new(0));
         for _ in 0..100 {
-            let refused = refused.clone();
+            let rejected = rejected.clone();
             group.propose(set(&[("a", &value)]), move |result| {
-                refused.set(refused.get() + u32::from(result == Err(ProposeError::Full)));
+                rejected.set(rejected.get() + u32::from(result == Err(ProposeError::Full)));
             });
         }
         // Nothing has been awaited, so the rejections were immediate.
-        let refused = refused.get();
-        assert!(refused >= 30, "{refused}");
+        let rejected = rejected.get();
+        assert!(rejected >= 30, "{rejected}");
         assert!(group.status().counters.queue_bytes <= 64 << 20);
         files.faults(|faults| faults.sync_ms = 0);
         with_timeout(group.stop()).await;

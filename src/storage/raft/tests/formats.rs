@@ -1,12 +1,12 @@
 //! Tests of records that are not loaded at the start, and of files in an older format.
 
 use super::*;
-use crate::raft::check::{Thoroughness, look};
+use crate::raft::check::{Thoroughness, file_report};
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{put_log_id, put_vote};
 use crate::raft::files::GuardedFile;
 use crate::raft::files::sim::Seed;
-use crate::raft::store::log_file::{self, older};
+use crate::raft::store::log_file::{self, legacy};
 use crate::raft::store::redb_file::{
     FORMAT_BASE, FORMAT_VERSION, Identity, META, get_meta, put_meta,
 };
@@ -28,15 +28,15 @@ fn open_database(files: &SimFiles, name: &str) -> Database {
     redb::Builder::new().create_with_backend(guard).unwrap()
 }
 
-fn format_of(place: &SimFiles, name: &str) -> u32 {
-    let open = open_database(place, name);
+fn format_of(files: &SimFiles, name: &str) -> u32 {
+    let open = open_database(files, name);
     let meta = open.begin_read().unwrap().open_table(META).unwrap();
     let bytes = get_meta(&meta, "format").unwrap().unwrap();
     u32::from_le_bytes(bytes.as_ref().try_into().unwrap())
 }
 
-fn set_format(place: &SimFiles, name: &str, format: u32) {
-    let open = open_database(place, name);
+fn set_format(files: &SimFiles, name: &str, format: u32) {
+    let open = open_database(files, name);
     let txn = open.begin_write().unwrap();
     put_meta(&mut txn.open_table(META).unwrap(), "format", &format.to_le_bytes()).unwrap();
     txn.commit().unwrap();
@@ -53,9 +53,9 @@ async fn read_history_row(
 }
 
 fn stopped_node() -> SimFiles {
-    let place = SimFiles::default();
+    let files = SimFiles::default();
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         for number in 0..300 {
             let pairs = [(format!("key{number}"), "v"), (format!("past.{number}"), LONG)];
             let pairs = pairs.each_ref().map(|(key, value)| (key.as_str(), *value));
@@ -63,16 +63,16 @@ fn stopped_node() -> SimFiles {
         }
         with_timeout(group.stop()).await;
     });
-    place
+    files
 }
 
 /// The test state machine rejects records of this table on load.
 #[test]
 fn disk_only_records_are_read_on_demand() {
-    let place = stopped_node();
-    for place in [place.clone(), after_kill(&place)] {
+    let files = stopped_node();
+    for files in [files.clone(), after_kill(&files)] {
         block_on(async {
-            let group = open(&place).await.unwrap();
+            let group = open(&files).await.unwrap();
             assert_eq!(group.with(|toy| toy.values.len()), 300);
             assert_eq!(
                 read_history_row(&group, "past.7").await,
@@ -89,21 +89,21 @@ fn disk_only_records_are_read_on_demand() {
             assert_eq!(read_history_row(&group, "past.7").await, Ok(None));
             with_timeout(group.stop()).await;
         });
-        assert_eq!(look(&place, Thoroughness::Thorough).unwrap().findings, []);
+        assert_eq!(file_report(&files, Thoroughness::Thorough).unwrap().findings, []);
     }
 }
 
 /// Converts the log to the file format of earlier versions.
-fn convert_to_legacy_log(place: &SimFiles) {
+fn convert_to_legacy_log(files: &SimFiles) {
     let shared = StoreContext {
-        files: Arc::new(place.clone()),
+        files: Arc::new(files.clone()),
         health: Arc::default(),
         counters: Arc::default(),
     };
     let mut log = LogFile::new(&shared);
     let opened = log.open(Identity { node: 0, cluster: 0 }, true).unwrap();
-    place.create(older::NAME).unwrap();
-    let open = open_database(place, older::NAME);
+    files.create(legacy::NAME).unwrap();
+    let open = open_database(files, legacy::NAME);
     let txn = open.begin_write().unwrap();
     let mut meta = txn.open_table(META).unwrap();
     put_meta(&mut meta, "format", &FORMAT_BASE.to_le_bytes()).unwrap();
@@ -114,7 +114,7 @@ fn convert_to_legacy_log(place: &SimFiles) {
     let mut purged = Vec::new();
     put_log_id(&mut purged, opened.purged.as_ref());
     put_meta(&mut meta, "purged", &purged).unwrap();
-    let mut rows = txn.open_table(older::LOG).unwrap();
+    let mut rows = txn.open_table(legacy::LOG).unwrap();
     for entry in &opened.entries {
         let row = |key, bytes, fill: &mut dyn FnMut(&mut [u8])| {
             fill(rows.insert_reserve(key, bytes)?.as_mut());
@@ -124,27 +124,27 @@ fn convert_to_legacy_log(place: &SimFiles) {
     }
     drop((meta, rows));
     txn.commit().unwrap();
-    place.lose(log_file::NAME);
+    files.lose(log_file::NAME);
 }
 
 #[test]
 fn legacy_log_conversion_survives_power_loss() {
-    let place = stopped_node();
+    let files = stopped_node();
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         group.checkpoint().await.unwrap();
         group.purge_to_checkpoint().await;
         put(&group, &[("behind", &"v".repeat(100_000))]).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    let before = look(&place, Thoroughness::Thorough).unwrap();
-    convert_to_legacy_log(&place);
-    let refused = look(&place, Thoroughness::Thorough).unwrap_err().to_string();
-    assert!(refused.contains("start nacre once"), "{refused}");
+    let before = file_report(&files, Thoroughness::Thorough).unwrap();
+    convert_to_legacy_log(&files);
+    let error = file_report(&files, Thoroughness::Thorough).unwrap_err().to_string();
+    assert!(error.contains("start nacre once"), "{error}");
     // Cut the power at every call during the conversion: the log must be complete in one of the two
     // files.
     for calls in 1.. {
-        let copy = place.copy();
+        let copy = files.copy();
         copy.faults(|faults| faults.calls_left = Some(calls));
         let stopped = block_on(async {
             let group = open(&copy).await;
@@ -161,10 +161,10 @@ fn legacy_log_conversion_survives_power_loss() {
             assert_eq!(group.with(|toy| toy.values.len()), 301);
             with_timeout(group.stop()).await;
         });
-        let after = look(&copy, Thoroughness::Thorough).unwrap();
+        let after = file_report(&copy, Thoroughness::Thorough).unwrap();
         assert_eq!(after.findings, []);
         assert_eq!(after.log.unwrap().identity, before.log.as_ref().unwrap().identity);
-        assert!(!copy.exists(older::NAME).unwrap());
+        assert!(!copy.exists(legacy::NAME).unwrap());
         if !stopped {
             break;
         }
@@ -173,33 +173,33 @@ fn legacy_log_conversion_survives_power_loss() {
 
 #[test]
 fn older_format_is_read_and_upgraded_on_first_write() {
-    let place = stopped_node();
-    set_format(&place, "state.redb", FORMAT_BASE - 1);
-    assert_eq!(look(&place, Thoroughness::Thorough).unwrap().findings, []);
+    let files = stopped_node();
+    set_format(&files, "state.redb", FORMAT_BASE - 1);
+    assert_eq!(file_report(&files, Thoroughness::Thorough).unwrap().findings, []);
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "key299").as_deref(), Some("v"));
         put(&group, &[("a", "1")]).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    assert_eq!(format_of(&place, "state.redb"), FORMAT_BASE);
+    assert_eq!(format_of(&files, "state.redb"), FORMAT_BASE);
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(group.with(|toy| toy.values.len()), 301);
         with_timeout(group.stop()).await;
     });
 }
 
-fn log_format_of(place: &SimFiles) -> u32 {
+fn log_format_of(files: &SimFiles) -> u32 {
     let mut format = [0; 4];
-    place.open(log_file::NAME).unwrap().read(12, &mut format).unwrap();
+    files.open(log_file::NAME).unwrap().read(12, &mut format).unwrap();
     u32::from_le_bytes(format)
 }
 
 #[test]
 fn unknown_format_version_is_rejected() {
-    let set_log_format = |place: &SimFiles, format: u32| {
-        let log = place.open(log_file::NAME).unwrap();
+    let set_log_format = |files: &SimFiles, format: u32| {
+        let log = files.open(log_file::NAME).unwrap();
         let mut head = [0; 52];
         log.read(0, &mut head).unwrap();
         head[12..16].copy_from_slice(&format.to_le_bytes());
@@ -208,19 +208,19 @@ fn unknown_format_version_is_rejected() {
         log.write(0, &head).unwrap();
     };
     for (name, newer) in [("log.wal", 2), ("state.redb", FORMAT_VERSION + 1)] {
-        for (format, sentence) in [(0, "invalid format version"), (newer, "a newer nacre")] {
-            let place = stopped_node();
+        for (format, expected) in [(0, "invalid format version"), (newer, "a newer nacre")] {
+            let files = stopped_node();
             match name {
-                "log.wal" => set_log_format(&place, format),
-                name => set_format(&place, name, format),
+                "log.wal" => set_log_format(&files, format),
+                name => set_format(&files, name, format),
             }
-            let Err(StoreError::Corrupt(reason)) = block_on(open(&place)) else { panic!("{name}") };
-            assert!(reason.contains(name) && reason.contains(sentence), "{reason}");
-            let kept = match name {
-                "log.wal" => log_format_of(&place),
-                name => format_of(&place, name),
+            let Err(StoreError::Corrupt(reason)) = block_on(open(&files)) else { panic!("{name}") };
+            assert!(reason.contains(name) && reason.contains(expected), "{reason}");
+            let stored = match name {
+                "log.wal" => log_format_of(&files),
+                name => format_of(&files, name),
             };
-            assert_eq!(kept, format, "{name}");
+            assert_eq!(stored, format, "{name}");
         }
     }
 }

@@ -24,7 +24,7 @@ async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     while let Some(chunk) = copied.chunks.next().await.unwrap() {
         chunks.push(chunk);
     }
-    let seed = RestoreMeta {
+    let meta = RestoreMeta {
         term: copied.term,
         index: copied.index,
         totals: copied.totals.clone(),
@@ -32,23 +32,23 @@ async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     };
     drop(copied);
     group.stop().await;
-    (seed, chunks)
+    (meta, chunks)
 }
 
 #[test]
 fn restored_group_has_backup_data_and_accepts_writes() {
     block_on(with_timeout(async {
-        let (seed, chunks) = make_backup().await;
+        let (meta, chunks) = make_backup().await;
         assert!(chunks.len() > 2, "more than one piece");
-        let place = SimFiles::default();
+        let files = SimFiles::default();
         let whole = chunks.iter().cloned().map(Ok);
-        let identity = create(Arc::new(place.clone()), seed.clone(), whole).unwrap();
+        let identity = create(Arc::new(files.clone()), meta.clone(), whole).unwrap();
         for round in 0..2 {
-            let disk = Disk::start(Arc::new(place.clone())).unwrap();
+            let disk = Disk::start(Arc::new(files.clone())).unwrap();
             let group = Group::open(disk, Settings::default(), Toy::default()).await.unwrap();
             let status = group.status();
             assert_eq!((status.node, status.members.len()), (identity.node, 1));
-            assert!(status.term > seed.term && status.applied > Some(seed.index));
+            assert!(status.term > meta.term && status.applied > Some(meta.index));
             group.with(|toy| {
                 assert_eq!(toy.values.get(&b"k199"[..]).map(Bytes::len), Some(20_000));
                 assert_eq!(toy.values.get(&b"later"[..]), None);
@@ -63,16 +63,16 @@ fn restored_group_has_backup_data_and_accepts_writes() {
 #[test]
 fn incomplete_or_corrupt_backup_is_rejected() {
     block_on(with_timeout(async {
-        let (seed, chunks) = make_backup().await;
+        let (meta, chunks) = make_backup().await;
         let mut corrupt = chunks.clone();
         let mut bytes = corrupt[1].to_vec();
         bytes[100] ^= 1;
         corrupt[1] = bytes.into();
         for wrong in [chunks[1..].to_vec(), corrupt] {
-            let place = Arc::new(SimFiles::default());
-            assert!(create(place, seed.clone(), wrong.into_iter().map(Ok)).is_err());
+            let files = Arc::new(SimFiles::default());
+            assert!(create(files, meta.clone(), wrong.into_iter().map(Ok)).is_err());
         }
         let cut = [Err(std::io::ErrorKind::UnexpectedEof.into())].into_iter();
-        assert!(create(Arc::new(SimFiles::default()), seed, cut).is_err());
+        assert!(create(Arc::new(SimFiles::default()), meta, cut).is_err());
     }));
 }

@@ -43,9 +43,9 @@ fn passes_openraft_storage_suite() {
 #[test]
 fn a_membership_is_replicated_only_when_it_is_durable() {
     block_on(async {
-        let place = SimFiles::default();
-        let (mut log, _applier) = build(disk(&place)).await;
-        place.faults(|faults| faults.sync_ms = 200);
+        let files = SimFiles::default();
+        let (mut log, _applier) = build(disk(&files)).await;
+        files.faults(|faults| faults.sync_ms = 200);
         let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2]);
         let entry = Entry { log_id: log_id(0, 0), payload: Payload::Membership(members) };
         log.append([entry], IOFlushed::noop()).await.unwrap();

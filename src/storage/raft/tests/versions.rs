@@ -3,7 +3,7 @@
 use super::*;
 use crate::raft::Machine;
 use crate::raft::MachineError;
-use crate::raft::check::{Thoroughness, look};
+use crate::raft::check::{Thoroughness, file_report};
 use crate::raft::encoding::{Totals, put_chunk, record_checksum};
 use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
 use crate::raft::messages::{Request, Response};
@@ -70,26 +70,26 @@ impl Machine for Loader {
     }
 }
 
-async fn open_loader(place: &SimFiles) -> Result<Group<Loader>, StoreError> {
-    open_as(place, Loader(ReplicatedState::new(Arc::default()))).await
+async fn open_loader(files: &SimFiles) -> Result<Group<Loader>, StoreError> {
+    open_as(files, Loader(ReplicatedState::new(Arc::default()))).await
 }
 
-async fn open_as<M: Machine>(place: &SimFiles, machine: M) -> Result<Group<M>, StoreError> {
+async fn open_as<M: Machine>(files: &SimFiles, machine: M) -> Result<Group<M>, StoreError> {
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-    with_timeout(Group::open(disk(place), settings, machine)).await
+    with_timeout(Group::open(disk(files), settings, machine)).await
 }
 
 #[test]
 fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
     block_on(async {
-        let place = SimFiles::default();
-        let group = open_as(&place, Journal::default()).await.unwrap();
+        let files = SimFiles::default();
+        let group = open_as(&files, Journal::default()).await.unwrap();
         // Large enough that each table contains a chunk boundary.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
             group.put(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }
         with_timeout(group.stop()).await;
-        let group = open_as(&place, Journal::default()).await.unwrap();
+        let group = open_as(&files, Journal::default()).await.unwrap();
         assert_eq!(group.with(|journal| journal.records), 8);
         with_timeout(group.stop()).await;
     });
@@ -98,8 +98,8 @@ fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
 #[test]
 fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continues() {
     block_on(async {
-        let (place, older) = (SimFiles::default(), || Journal { is_older: true, records: 0 });
-        let group = open_as(&place, older()).await.unwrap();
+        let (files, older) = (SimFiles::default(), || Journal { is_older: true, records: 0 });
+        let group = open_as(&files, older()).await.unwrap();
         group.put(Bytes::from_static(b"\x01")).await.unwrap();
         let before = group.status().applied;
         for command in [&b"\x01"[..], b"\x01!", b"\x01"] {
@@ -110,9 +110,9 @@ fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continu
         group.checkpoint().await.unwrap();
         assert_eq!(group.status().checkpointed, before);
         with_timeout(group.stop()).await;
-        let refused = open_as(&place, older()).await.err();
-        assert!(matches!(refused, Some(StoreError::Unsupported(_))), "{refused:?}");
-        let group = open_as(&place, Journal::default()).await.unwrap();
+        let error = open_as(&files, older()).await.err();
+        assert!(matches!(error, Some(StoreError::Unsupported(_))), "{error:?}");
+        let group = open_as(&files, Journal::default()).await.unwrap();
         assert_eq!(group.with(|journal| journal.records), 4);
         with_timeout(group.stop()).await;
     });
@@ -123,8 +123,8 @@ fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continu
 #[test]
 fn a_checkpoint_never_contains_a_part_of_an_entry() {
     block_on(async {
-        let place = SimFiles::default();
-        let group = open_as(&place, Journal::default()).await.unwrap();
+        let files = SimFiles::default();
+        let group = open_as(&files, Journal::default()).await.unwrap();
         let before = group.status().applied;
         for _ in 0..BATCH_COMMANDS_MAX {
             group.propose(Bytes::from_static(b"\x01"), |outcome| outcome.unwrap());
@@ -134,7 +134,8 @@ fn a_checkpoint_never_contains_a_part_of_an_entry() {
         }
         assert_eq!(group.status().applied, before, "the entry is partly applied");
         group.checkpoint().await.unwrap();
-        let head = look(&after_kill(&place), Thoroughness::Quick).unwrap().state.unwrap().head;
+        let head =
+            file_report(&after_kill(&files), Thoroughness::Quick).unwrap().state.unwrap().head;
         assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
         with_timeout(group.stop()).await;
     });
@@ -149,9 +150,9 @@ async fn send_snapshot(group: &Group<Loader>, table: u8, key: &[u8]) -> Response
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
     let vote = Vote::new_committed(9, 7);
     let begin = Request::SnapshotBegin { vote, meta, totals: Some(totals) };
-    let piece = Request::SnapshotChunk(put_chunk([(table, key, &b"\x01"[..])].into_iter()));
+    let chunk = Request::SnapshotChunk(put_chunk([(table, key, &b"\x01"[..])].into_iter()));
     let mut response = Bytes::new();
-    for request in [begin, piece, Request::SnapshotEnd] {
+    for request in [begin, chunk, Request::SnapshotEnd] {
         response = with_timeout(group.handle(7, "leader:1", request.encode())).await;
     }
     Response::decode(response).unwrap()
@@ -160,12 +161,12 @@ async fn send_snapshot(group: &Group<Loader>, table: u8, key: &[u8]) -> Response
 #[test]
 fn a_snapshot_with_an_unknown_table_halts_the_node_and_changes_nothing() {
     block_on(async {
-        let place = SimFiles::default();
-        let group = open_loader(&place).await.unwrap();
+        let files = SimFiles::default();
+        let group = open_loader(&files).await.unwrap();
         assert!(matches!(send_snapshot(&group, 200, b"key").await, Response::Failed(_)));
         assert!(group.unsupported().unwrap().message().contains("unknown table 200"));
         with_timeout(group.stop()).await;
-        let group = open_loader(&place).await.unwrap();
+        let group = open_loader(&files).await.unwrap();
         assert!(group.status().applied < Some(100));
         with_timeout(group.stop()).await;
     });
@@ -174,14 +175,14 @@ fn a_snapshot_with_an_unknown_table_halts_the_node_and_changes_nothing() {
 #[test]
 fn a_snapshot_with_an_unknown_record_halts_the_node_and_a_newer_binary_loads_it() {
     block_on(async {
-        let place = SimFiles::default();
-        let group = open_loader(&place).await.unwrap();
+        let files = SimFiles::default();
+        let group = open_loader(&files).await.unwrap();
         let response = send_snapshot(&group, Table::Global as u8, b"of the future").await;
         assert!(matches!(response, Response::Failed(_)));
         assert!(group.unsupported().unwrap().message().contains("of the future"));
         with_timeout(group.stop()).await;
-        assert!(matches!(open_loader(&place).await.err(), Some(StoreError::Unsupported(_))));
-        let group = open_as(&place, Journal::default()).await.unwrap();
+        assert!(matches!(open_loader(&files).await.err(), Some(StoreError::Unsupported(_))));
+        let group = open_as(&files, Journal::default()).await.unwrap();
         assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, Some(100)));
         with_timeout(group.stop()).await;
     });

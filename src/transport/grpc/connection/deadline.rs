@@ -5,9 +5,7 @@ use crate::http2::stream::{REMOTE_CLOSED, Stream};
 
 /// The next deadline of a stream.
 enum Due {
-    /// None.
     Never,
-    /// At this time.
     At(u32),
     /// Passed: the client has given up, or its request did not end in time.
     Expired,
@@ -119,7 +117,7 @@ impl Connection {
 fn due(stream: &Stream<Call>, now: u32, request_ms: u32) -> Due {
     let call = &stream.call;
     let age = now.wrapping_sub(call.started_ms);
-    let ended = stream.is(REMOTE_CLOSED);
+    let ended = stream.has_flag(REMOTE_CLOSED);
     let unary = call.method.kind == Kind::Unary;
     // An open stream may stay idle indefinitely, but not within a message.
     let unfinished_since = match &call.partial {

@@ -149,21 +149,21 @@ impl<S: Service> MessageReader<'_, S> {
         if self.call.partial.is_none() {
             self.call.partial = Some(self.codec.take_buffer());
         }
-        let have = self.call.partial.as_ref().map_or(0, |gather| gather.bytes.len());
+        let buffered = self.call.partial.as_ref().map_or(0, |partial| partial.bytes.len());
         let mut left = rest;
-        if have < PREFIX_BYTES {
+        if buffered < PREFIX_BYTES {
             left = self.append(left, PREFIX_BYTES)?;
-            let gather = self.call.partial.as_deref();
-            let Some(bytes) = gather.and_then(|gather| gather.bytes.first_chunk()) else {
+            let partial = self.call.partial.as_deref();
+            let Some(bytes) = partial.and_then(|partial| partial.bytes.first_chunk()) else {
                 return Ok(left);
             };
             let total = PREFIX_BYTES + self.parse_prefix(bytes)?.bytes;
-            if let Some(gather) = &mut self.call.partial {
-                gather.total_bytes = total;
+            if let Some(partial) = &mut self.call.partial {
+                partial.total_bytes = total;
             }
         }
-        let total = self.call.partial.as_ref().map_or(0, |gather| gather.total_bytes);
-        if have == total {
+        let total = self.call.partial.as_ref().map_or(0, |partial| partial.total_bytes);
+        if buffered == total {
             // Only a complete unary message is still buffered here.
             return Err(Rejection::SecondMessage);
         }
@@ -176,40 +176,41 @@ impl<S: Service> MessageReader<'_, S> {
 
     /// Appends bytes to the buffer until it has `total` bytes, within the limits.
     fn append<'r>(&mut self, rest: &'r [u8], total: usize) -> Result<&'r [u8], Rejection> {
-        let Some(gather) = &mut self.call.partial else { return Ok(rest) };
-        let bytes = (total - gather.bytes.len()).min(rest.len());
+        let Some(partial) = &mut self.call.partial else { return Ok(rest) };
+        let bytes = (total - partial.bytes.len()).min(rest.len());
         let limits = &self.codec.limits;
-        let (message, connection) = (gather.bytes.len() + bytes, *self.body_bytes as usize + bytes);
+        let (message, connection) =
+            (partial.bytes.len() + bytes, *self.body_bytes as usize + bytes);
         let core = self.codec.body_bytes + bytes;
         if connection > limits.connection_body_bytes_max
             || core > upload::usable(limits.core_body_bytes_max, connection)
             || !heap::admit_request(core, message)
-            || connection > upload::EXEMPT_BYTES && !gather.upload.grow_to(message)
+            || connection > upload::EXEMPT_BYTES && !partial.upload.grow_to(message)
         {
             return Err(Rejection::BufferFull);
         }
         *self.body_bytes += bytes as u32;
         self.codec.body_bytes += bytes;
         let (part, left) = rest.split_at(bytes);
-        upload::append(&mut gather.bytes, part, total);
+        upload::append(&mut partial.bytes, part, total);
         Ok(left)
     }
 
     /// Passes the buffered message on if it is complete; returns `false` if it is not.
     fn deliver_buffered(&mut self) -> Result<bool, Rejection> {
-        let complete = |gather: &PartialMessage| {
-            gather.total_bytes > 0 && gather.bytes.len() == gather.total_bytes
+        let complete = |partial: &PartialMessage| {
+            partial.total_bytes > 0 && partial.bytes.len() == partial.total_bytes
         };
         if !self.call.partial.as_deref().is_some_and(complete) {
             return Ok(false);
         }
-        let Some(gather) = self.call.partial.take() else { return Ok(false) };
-        *self.body_bytes -= gather.bytes.len() as u32;
-        self.codec.body_bytes -= gather.bytes.len();
-        let (prefix, message) = gather.bytes.split_at(PREFIX_BYTES);
+        let Some(partial) = self.call.partial.take() else { return Ok(false) };
+        *self.body_bytes -= partial.bytes.len() as u32;
+        self.codec.body_bytes -= partial.bytes.len();
+        let (prefix, message) = partial.bytes.split_at(PREFIX_BYTES);
         let bytes = message.len();
         let delivered = self.deliver(Prefix { compressed: prefix[0] == 1, bytes }, message);
-        self.codec.recycle_buffer(gather);
+        self.codec.recycle_buffer(partial);
         delivered.map(|()| true)
     }
 
@@ -247,7 +248,6 @@ impl<S: Service> MessageReader<'_, S> {
         }
     }
 
-    /// Handles the end of the request.
     fn end(&mut self) -> Result<(), Rejection> {
         if self.call.method.kind == Kind::Unary {
             if self.call.stage == Stage::Serving || self.deliver_buffered()? {

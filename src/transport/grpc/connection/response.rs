@@ -138,7 +138,7 @@ impl Connection {
             codec.body_bytes -= partial.bytes.len();
             codec.recycle_buffer(partial);
         }
-        if !open.is(REMOTE_CLOSED) {
+        if !open.has_flag(REMOTE_CLOSED) {
             // The client should end its side too. If it does not, the stream is reset after this
             // time.
             self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));

@@ -8,11 +8,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream as Peer};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-/// Commands to the thread of the tested server.
 enum Command {
     /// Advance the deadlines by this many seconds.
     Sweep(u16),
-    /// Report counters.
     Report,
     Stop,
 }
@@ -70,7 +68,7 @@ impl Core {
     }
 
     /// Polls the report until it satisfies the condition.
-    fn until(&self, expected: impl Fn(&Report) -> bool) -> Report {
+    fn wait_for_report(&self, expected: impl Fn(&Report) -> bool) -> Report {
         loop {
             let report = self.report();
             if expected(&report) {
@@ -154,7 +152,7 @@ fn serves_pipelined_requests_in_order() {
     assert!(text.contains("\r\n\r\n/a") && text.ends_with("\r\n\r\n/b"), "{text}");
     assert!(text.contains("content-length: 2\r\n"), "{text}");
     assert!(text.contains("x-content-type-options: nosniff\r\n"), "{text}");
-    let report = core.until(|report| report.open == 0);
+    let report = core.wait_for_report(|report| report.open == 0);
     assert_eq!((report.accepted, report.requests, report.protocol_errors), (1, 2, 0));
     core.stop();
 }
@@ -183,7 +181,7 @@ fn long_head_is_accepted_and_oversized_head_gets_431() {
     assert!(text.starts_with("HTTP/1.1 431"), "{text}");
     assert!(text.ends_with("exceed 524288 bytes or 100 lines"), "{text}");
     drop(peer);
-    assert_eq!(core.until(|report| report.open == 0).requests, 1);
+    assert_eq!(core.wait_for_report(|report| report.open == 0).requests, 1);
     core.stop();
 }
 
@@ -192,13 +190,13 @@ fn unfinished_head_times_out() {
     let core = Core::start();
     let mut slow = core.peer();
     slow.write_all(b"GET / HTTP/1.1\r\nHo").unwrap();
-    core.until(|report| report.open == 1);
+    core.wait_for_report(|report| report.open == 1);
     core.sweep(limits::HEAD_SECONDS);
     slow.write_all(b"s").unwrap();
     assert_eq!(core.report().open, 1);
     core.sweep(1);
     assert_eq!(read_to_end(&mut slow), "");
-    let report = core.until(|report| report.open == 0);
+    let report = core.wait_for_report(|report| report.open == 0);
     assert_eq!(report.slow_heads, 1);
     core.stop();
 }
@@ -216,7 +214,7 @@ fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
     }
     core.sweep(1);
     assert_eq!(read_to_end(&mut peer), "");
-    assert_eq!(core.until(|report| report.open == 0).idle_closed, 1);
+    assert_eq!(core.wait_for_report(|report| report.open == 0).idle_closed, 1);
     core.stop();
 }
 
@@ -237,7 +235,7 @@ fn non_http_input_gets_an_error_message_and_is_counted() {
             "{text}"
         );
     }
-    assert_eq!(core.until(|report| report.open == 0).protocol_errors, 3);
+    assert_eq!(core.wait_for_report(|report| report.open == 0).protocol_errors, 3);
     core.stop();
 }
 
@@ -274,12 +272,12 @@ fn rejected_client_is_disconnected() {
     assert!(read_to_end(&mut peer).starts_with("HTTP/1.1 400"));
     assert_eq!(core.report().open, 1);
     core.sweep(limits::LINGER_SECONDS + 1);
-    core.until(|report| report.open == 0);
+    core.wait_for_report(|report| report.open == 0);
     let mut talker = core.peer();
     let more = vec![b'x'; 16 * limits::LINGER_BYTES_MAX];
     let sent = talker.write_all(b"no request\r\n\r\n").and_then(|()| talker.write_all(&more));
     assert!(sent.is_err(), "it is not read for ever");
-    core.until(|report| report.open == 0);
+    core.wait_for_report(|report| report.open == 0);
     core.stop();
 }
 
@@ -316,13 +314,13 @@ fn large_response_is_sent_completely() {
 fn connections_are_limited() {
     const LIMIT: usize = 64;
     let core = Core::with_limit(LIMIT);
-    let held: Vec<_> = (0..LIMIT).map(|_| core.peer()).collect();
-    core.until(|report| report.open == LIMIT);
+    let peers: Vec<_> = (0..LIMIT).map(|_| core.peer()).collect();
+    core.wait_for_report(|report| report.open == LIMIT);
     assert_eq!(read_to_end(&mut core.peer()), "");
-    let report = core.until(|report| report.refused == 1);
+    let report = core.wait_for_report(|report| report.refused == 1);
     assert_eq!(report.accepted, LIMIT as u64);
-    drop(held);
-    core.until(|report| report.open == 0);
+    drop(peers);
+    core.wait_for_report(|report| report.open == 0);
     assert!(exchange(&core, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
     core.stop();
 }
@@ -336,7 +334,7 @@ fn shutdown_finishes_responses_and_closes_idle_connections() {
     assert!(idle.read(&mut page).unwrap() > 0);
     let mut busy = core.peer();
     busy.write_all(b"GET /slow HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-    core.until(|report| report.requests == 2);
+    core.wait_for_report(|report| report.requests == 2);
     let address = core.address;
     core.stop();
     assert!(read_to_end(&mut busy).ends_with("slow"));

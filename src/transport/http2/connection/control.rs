@@ -8,7 +8,7 @@ pub(super) fn dependency(priority: &[u8; 5]) -> u32 {
 }
 
 impl<C: Default> Connection<C> {
-    pub(super) fn settings(
+    pub(super) fn on_settings(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -48,7 +48,7 @@ impl<C: Default> Connection<C> {
         Ok(())
     }
 
-    pub(super) fn ping(
+    pub(super) fn on_ping(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -78,7 +78,7 @@ impl<C: Default> Connection<C> {
         if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }
     }
 
-    pub(super) fn window_update<'i>(
+    pub(super) fn on_window_update<'i>(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -101,10 +101,10 @@ impl<C: Default> Connection<C> {
         self.check_not_idle(frame.stream)?;
         let Some(stream) = self.streams.get_mut(frame.stream) else { return Ok(None) };
         if increment == 0 {
-            return self.reset_for(frame.stream, ErrorCode::Protocol, core, out);
+            return self.reset_on_error(frame.stream, ErrorCode::Protocol, core, out);
         }
         if !stream.send.add(increment) {
-            return self.reset_for(frame.stream, ErrorCode::FlowControl, core, out);
+            return self.reset_on_error(frame.stream, ErrorCode::FlowControl, core, out);
         }
         if stream.pending.is_some() {
             self.flush_pending(core, out);
@@ -131,7 +131,7 @@ impl<C: Default> Connection<C> {
         Ok(call.map(|call| Event::Reset { stream: frame.stream, call }))
     }
 
-    pub(super) fn priority<'i>(
+    pub(super) fn on_priority<'i>(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -143,10 +143,10 @@ impl<C: Default> Connection<C> {
         }
         self.limiter.spend(Class::Idle, core.now_ms)?;
         let Ok(priority) = <[u8; 5]>::try_from(payload) else {
-            return self.reset_for(frame.stream, ErrorCode::FrameSize, core, out);
+            return self.reset_on_error(frame.stream, ErrorCode::FrameSize, core, out);
         };
         if dependency(&priority) == frame.stream {
-            return self.reset_for(frame.stream, ErrorCode::Protocol, core, out);
+            return self.reset_on_error(frame.stream, ErrorCode::Protocol, core, out);
         }
         Ok(None)
     }

@@ -31,19 +31,19 @@ impl<C: Default> Connection<C> {
             left: frame.bytes as u16,
             pad: 0,
             flags: DATA_OPEN
-                | if padded { DATA_PAD_AHEAD } else { 0 }
+                | if padded { DATA_PAD_PENDING } else { 0 }
                 | if end { DATA_END } else { 0 },
         };
         let Some(stream) = self.streams.get_mut(id) else {
             return self.late_data(id, core).map(|()| None);
         };
-        if stream.is(REMOTE_CLOSED) {
+        if stream.has_flag(REMOTE_CLOSED) {
             self.data.flags |= DATA_DISCARD;
-            return self.reset_for(id, ErrorCode::StreamClosed, core, out);
+            return self.reset_on_error(id, ErrorCode::StreamClosed, core, out);
         }
         if !stream.receive.take(frame.bytes, limits::STREAM_WINDOW_BYTES) {
             self.data.flags |= DATA_DISCARD;
-            return self.reset_for(id, ErrorCode::FlowControl, core, out);
+            return self.reset_on_error(id, ErrorCode::FlowControl, core, out);
         }
         if !end && let Some(credit) = stream.receive.credit(limits::STREAM_WINDOW_BYTES) {
             frame::write_window_update(out, id, credit);
@@ -68,7 +68,7 @@ impl<C: Default> Connection<C> {
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
-        if self.data.flags & DATA_PAD_AHEAD != 0 {
+        if self.data.flags & DATA_PAD_PENDING != 0 {
             let Some((pad, rest)) = input.split_first() else { return Ok(None) };
             *input = rest;
             if u16::from(*pad) >= self.data.left {
@@ -76,7 +76,7 @@ impl<C: Default> Connection<C> {
             }
             self.data.pad = *pad;
             self.data.left -= 1 + u16::from(*pad);
-            self.data.flags &= !DATA_PAD_AHEAD;
+            self.data.flags &= !DATA_PAD_PENDING;
         }
         let first = self.data.flags & DATA_STARTED == 0;
         let remaining = usize::from(self.data.left);
@@ -137,7 +137,7 @@ impl<C: Default> Connection<C> {
                 Some(left) if !end_flag || left == 0 => stream.length_left = left as u32,
                 _ => {
                     self.data.flags |= DATA_DISCARD;
-                    return self.reset_for(id, ErrorCode::Protocol, core, out);
+                    return self.reset_on_error(id, ErrorCode::Protocol, core, out);
                 }
             }
         }

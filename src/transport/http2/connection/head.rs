@@ -6,7 +6,7 @@ use crate::http2::hpack::fields::HeadError;
 use crate::http2::stream::{ClosedBy, LENGTH_UNKNOWN, REMOTE_CLOSED};
 
 impl<C: Default> Connection<C> {
-    pub(super) fn headers<'i>(
+    pub(super) fn on_headers<'i>(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -41,7 +41,7 @@ impl<C: Default> Connection<C> {
         Ok(None)
     }
 
-    pub(super) fn continuation<'i>(
+    pub(super) fn on_continuation<'i>(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -84,7 +84,7 @@ impl<C: Default> Connection<C> {
             self.decode(block, core)?;
         }
         if self.streams.position(id).is_some() {
-            return self.trailers(id, end, core, out);
+            return self.on_trailers(id, end, core, out);
         }
         if id <= self.last_stream {
             return self.late_head(id, core).map(|()| None);
@@ -94,21 +94,21 @@ impl<C: Default> Connection<C> {
         let full = self.streams.len() >= core.limits.streams_max as usize;
         if full || self.flags & GOING_AWAY != 0 {
             core.counters.streams_refused += 1;
-            return self.reset_for(id, ErrorCode::RefusedStream, core, out);
+            return self.reset_on_error(id, ErrorCode::RefusedStream, core, out);
         }
         let error = core.head.check_request(&core.atoms).err();
         if depends_on_itself || error == Some(HeadError::Malformed) {
-            return self.reset_for(id, ErrorCode::Protocol, core, out);
+            return self.reset_on_error(id, ErrorCode::Protocol, core, out);
         }
         let length = core.head.content_length();
         let length_left = length.map_or(Some(LENGTH_UNKNOWN), |bytes| {
             u32::try_from(bytes).ok().filter(|bytes| *bytes != LENGTH_UNKNOWN)
         });
         let Some(length_left) = length_left else {
-            return self.reset_for(id, ErrorCode::RefusedStream, core, out);
+            return self.reset_on_error(id, ErrorCode::RefusedStream, core, out);
         };
         if end && length.is_some_and(|bytes| bytes != 0) {
-            return self.reset_for(id, ErrorCode::Protocol, core, out);
+            return self.reset_on_error(id, ErrorCode::Protocol, core, out);
         }
         self.open(id, end, length_left, core);
         if error == Some(HeadError::TooLarge) {
@@ -119,8 +119,8 @@ impl<C: Default> Connection<C> {
 
     /// Decodes a block into [`Core::head`].
     fn decode(&mut self, block: &[u8], core: &mut Core) -> Result<(), Reason> {
-        let Core { atoms, strings, head, block_cache: repeat, .. } = core;
-        repeat.clear();
+        let Core { atoms, strings, head, block_cache: cache, .. } = core;
+        cache.clear();
         head.clear(limits::HEADER_LIST_BYTES_MAX);
         let result = hpack::decode(block, &mut self.table, atoms, strings, head);
         result.map_err(|error| match error {
@@ -128,7 +128,7 @@ impl<C: Default> Connection<C> {
             HpackError::Bomb => Reason::HeaderBomb,
             _ => Reason::Compression,
         })?;
-        repeat.store(block, &self.table);
+        cache.store(block, &self.table);
         Ok(())
     }
 
@@ -161,13 +161,13 @@ impl<C: Default> Connection<C> {
         hpack::encode::status(&mut block, "431");
         self.respond(id, hpack::Block::Plain(&block), core, out);
         if !end {
-            return self.reset_for(id, ErrorCode::NoError, core, out);
+            return self.reset_on_error(id, ErrorCode::NoError, core, out);
         }
         self.limiter.spend(Class::Provoked, core.now_ms)?;
         Ok(None)
     }
 
-    fn trailers<'i>(
+    fn on_trailers<'i>(
         &mut self,
         id: u32,
         end: bool,
@@ -175,12 +175,12 @@ impl<C: Default> Connection<C> {
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
         let Some(stream) = self.streams.get_mut(id) else { return Ok(None) };
-        if stream.is(REMOTE_CLOSED) {
-            return self.reset_for(id, ErrorCode::StreamClosed, core, out);
+        if stream.has_flag(REMOTE_CLOSED) {
+            return self.reset_on_error(id, ErrorCode::StreamClosed, core, out);
         }
         let complete = matches!(stream.length_left, 0 | LENGTH_UNKNOWN);
         if !end || !complete || core.head.check_trailers().is_err() {
-            return self.reset_for(id, ErrorCode::Protocol, core, out);
+            return self.reset_on_error(id, ErrorCode::Protocol, core, out);
         }
         stream.flags |= REMOTE_CLOSED;
         let closed = stream.is_closed();

@@ -5,16 +5,16 @@ use bytes::Bytes;
 use nacre_runtime::heap;
 
 use super::*;
-use crate::http2::held_memory::PendingMemory;
 use crate::http2::hpack::Block;
 use crate::http2::hpack::encode::Presets;
+use crate::http2::pending_memory::PendingMemory;
 use crate::http2::stream::{END_QUEUED, End, HEAD_SENT, LOCAL_CLOSED, PendingEnd, PendingOutput};
 
 /// Minimum size of a DATA frame of pending output that refills the control frame budget. Smaller
 /// frames result from windows that the peer opens by a few bytes at a time.
 const CREDITED_FRAME_BYTES: usize = 1_024;
 
-/// Reserved for what usually follows a message: the trailers of a success are a few indexed fields.
+/// Space reserved for the success trailers that usually follow a message: a few indexed fields.
 const TRAILERS_BYTES: usize = 64;
 
 /// The parts of a message, to be concatenated. Only `shared` may be large: it is never copied while
@@ -32,21 +32,18 @@ pub struct Body<'a> {
 }
 
 impl Body<'_> {
-    /// Sum of the parts.
     pub fn len(&self) -> usize {
         let shared = self.shared.map_or(0, Bytes::len);
         self.prefix.len() + self.head.len() + shared + self.tail.len()
     }
 
-    /// True if all parts are empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// The result of sending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sent {
+pub enum SendResult {
     /// Everything is in `out`.
     Written,
     /// Part of it is queued until the peer can receive it.
@@ -69,13 +66,13 @@ impl<C: Default> Connection<C> {
         end: End<'_>,
         core: &mut Core,
         out: &mut Vec<u8>,
-    ) -> Sent {
-        let Some(position) = self.streams.position(id) else { return Sent::Gone };
+    ) -> SendResult {
+        let Some(position) = self.streams.position(id) else { return SendResult::Gone };
         let stream = self.streams.at_mut(position);
         if stream.flags & (LOCAL_CLOSED | END_QUEUED) != 0 {
-            return Sent::Gone;
+            return SendResult::Gone;
         }
-        if !stream.is(HEAD_SENT) {
+        if !stream.has_flag(HEAD_SENT) {
             stream.flags |= HEAD_SENT;
             write_block(&mut self.encoder, id, head, 0, &core.presets, out);
         }
@@ -86,7 +83,7 @@ impl<C: Default> Connection<C> {
             return self.enqueue(position, body, end, core, out);
         }
         if bytes > 0 || matches!(end, End::Stream) {
-            self.limiter.sent();
+            self.limiter.on_message_sent();
             stream.send.take(bytes);
             self.send.take(bytes);
             let flags = if matches!(end, End::Stream) { frame::END_STREAM } else { 0 };
@@ -101,7 +98,7 @@ impl<C: Default> Connection<C> {
             out.extend_from_slice(body.tail);
         }
         match end {
-            End::Open => return Sent::Written,
+            End::Open => return SendResult::Written,
             End::Stream => {}
             End::Trailers(block) => {
                 let presets = &core.presets;
@@ -109,7 +106,7 @@ impl<C: Default> Connection<C> {
             }
         }
         self.end_local(position, core);
-        Sent::Written
+        SendResult::Written
     }
 
     /// Sends a response that consists of HEADERS only.
@@ -119,21 +116,21 @@ impl<C: Default> Connection<C> {
         head: Block<'_>,
         core: &mut Core,
         out: &mut Vec<u8>,
-    ) -> Sent {
-        let Some(position) = self.streams.position(id) else { return Sent::Gone };
+    ) -> SendResult {
+        let Some(position) = self.streams.position(id) else { return SendResult::Gone };
         let stream = self.streams.at_mut(position);
         if stream.flags & (LOCAL_CLOSED | END_QUEUED | HEAD_SENT) != 0 {
-            return Sent::Gone;
+            return SendResult::Gone;
         }
         stream.flags |= HEAD_SENT;
         write_block(&mut self.encoder, id, head, frame::END_STREAM, &core.presets, out);
         self.end_local(position, core);
-        Sent::Written
+        SendResult::Written
     }
 
     /// True if the response HEADERS of a stream were sent.
     pub fn has_responded(&self, id: u32) -> bool {
-        self.streams.get(id).is_some_and(|stream| stream.is(HEAD_SENT))
+        self.streams.get(id).is_some_and(|stream| stream.has_flag(HEAD_SENT))
     }
 
     /// Marks the server's side as ended. Removes the stream if both sides have ended.
@@ -154,7 +151,7 @@ impl<C: Default> Connection<C> {
         end: End<'_>,
         core: &mut Core,
         out: &mut Vec<u8>,
-    ) -> Sent {
+    ) -> SendResult {
         let bytes = body.len();
         let counted = body.shared.filter(|shared| core.pending.contains(shared));
         let added = bytes - counted.map_or(0, Bytes::len);
@@ -163,36 +160,36 @@ impl<C: Default> Connection<C> {
             || core.pending.bytes() + added > limits.core_pending_bytes_max
             || !heap::admit_backlog(self.pending_bytes as usize + added)
         {
-            return Sent::Closed(self.close(Reason::HeldTooMuch, core, out));
+            return SendResult::Closed(self.close(Reason::HeldTooMuch, core, out));
         }
         self.pending_bytes += bytes as u32;
         let stream = self.streams.at_mut(position);
-        let held = stream.pending.get_or_insert_with(|| {
+        let pending = stream.pending.get_or_insert_with(|| {
             Box::new(PendingOutput { chunks: Default::default(), bytes: 0, end: PendingEnd::Open })
         });
-        held.bytes += bytes;
+        pending.bytes += bytes;
         let front = [body.prefix, body.head].concat();
         let shared = body.shared.cloned().unwrap_or_default();
         let tail = Bytes::copy_from_slice(body.tail);
         for (part, is_shared) in [(front.into(), false), (shared, true), (tail, false)] {
             if !part.is_empty() {
-                held.chunks.push_back(core.pending.retain(part, is_shared));
+                pending.chunks.push_back(core.pending.retain(part, is_shared));
             }
         }
-        held.end = match end {
+        pending.end = match end {
             End::Open => PendingEnd::Open,
             End::Stream => PendingEnd::Stream,
             End::Trailers(Block::Plain(block)) => PendingEnd::Plain(block.into()),
             End::Trailers(Block::Head | Block::Done) => PendingEnd::Done,
         };
-        if !matches!(held.end, PendingEnd::Open) {
+        if !matches!(pending.end, PendingEnd::Open) {
             stream.flags |= END_QUEUED;
         }
         let before = self.streams.len();
         self.flush_pending(core, out);
         let removed = self.streams.len() < before;
         let waits = !removed && self.streams.at_mut(position).pending.is_some();
-        if waits { Sent::Queued } else { Sent::Written }
+        if waits { SendResult::Queued } else { SendResult::Written }
     }
 
     /// Sends pending output as far as flow control and the socket allow, round-robin with one frame
@@ -217,39 +214,40 @@ impl<C: Default> Connection<C> {
 
     /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
     fn flush_frame(&mut self, position: usize, core: &mut Core, out: &mut Vec<u8>) -> bool {
-        let ahead = if core.copy_budget > 0 { limits::OUT_BYTES_MAX } else { FRAME_BYTES_MAX };
-        let capacity = ahead.saturating_sub(self.backlog as usize + out.len());
+        let out_bytes_max =
+            if core.copy_budget > 0 { limits::OUT_BYTES_MAX } else { FRAME_BYTES_MAX };
+        let capacity = out_bytes_max.saturating_sub(self.backlog as usize + out.len());
         let stream = self.streams.at_mut(position);
         let id = stream.id;
-        let Some(held) = &mut stream.pending else { return false };
+        let Some(pending) = &mut stream.pending else { return false };
         let window = stream.send.available().min(self.send.available());
-        let bytes = held.bytes.min(window).min(capacity).min(FRAME_BYTES_MAX);
-        if bytes == 0 && held.bytes > 0 {
+        let bytes = pending.bytes.min(window).min(capacity).min(FRAME_BYTES_MAX);
+        if bytes == 0 && pending.bytes > 0 {
             return false;
         }
         stream.send.take(bytes);
         self.send.take(bytes);
-        held.bytes -= bytes;
+        pending.bytes -= bytes;
         self.pending_bytes -= bytes as u32;
         core.copy_budget = core.copy_budget.saturating_sub(bytes);
         self.stuck_ms = core.now_ms;
-        let last = held.bytes == 0;
+        let last = pending.bytes == 0;
         if last || bytes >= CREDITED_FRAME_BYTES {
-            self.limiter.sent();
+            self.limiter.on_message_sent();
         }
-        let end_here = last && matches!(held.end, PendingEnd::Stream);
+        let end_here = last && matches!(pending.end, PendingEnd::Stream);
         if bytes > 0 || end_here {
             let flags = if end_here { frame::END_STREAM } else { 0 };
             out.reserve(HEAD_BYTES + bytes);
             frame::write_head(out, bytes, Kind::Data, flags, id);
-            move_bytes(held, bytes, &mut core.pending, out);
+            move_bytes(pending, bytes, &mut core.pending, out);
         }
         if !last {
             return true;
         }
-        let Some(held) = stream.pending.take() else { return false };
+        let Some(pending) = stream.pending.take() else { return false };
         let presets = &core.presets;
-        match &held.end {
+        match &pending.end {
             PendingEnd::Open => return true,
             PendingEnd::Stream => {}
             PendingEnd::Done => {
@@ -267,9 +265,9 @@ impl<C: Default> Connection<C> {
 
     /// Drops the pending output of a stream that has ended.
     pub(super) fn discard_pending(&mut self, stream: &mut Stream<C>, core: &mut Core) {
-        let Some(held) = stream.pending.take() else { return };
-        self.pending_bytes -= held.bytes as u32;
-        held.chunks.into_iter().for_each(|chunk| core.pending.release(chunk));
+        let Some(pending) = stream.pending.take() else { return };
+        self.pending_bytes -= pending.bytes as u32;
+        pending.chunks.into_iter().for_each(|chunk| core.pending.release(chunk));
         self.update_stuck(core.now_ms);
     }
 
@@ -302,7 +300,6 @@ impl<C: Default> Connection<C> {
     }
 }
 
-/// Writes a header block as a HEADERS frame.
 fn write_block(
     encoder: &mut hpack::Encoder,
     id: u32,
@@ -322,19 +319,19 @@ fn write_block(
 
 /// Moves `bytes` from the front of the chunks.
 fn move_bytes(
-    held: &mut PendingOutput,
+    pending: &mut PendingOutput,
     mut bytes: usize,
     memory: &mut PendingMemory,
     out: &mut Vec<u8>,
 ) {
     while bytes > 0 {
-        let Some(chunk) = held.chunks.front_mut() else { return };
+        let Some(chunk) = pending.chunks.front_mut() else { return };
         let part = bytes.min(chunk.unsent().len());
         out.extend_from_slice(&chunk.unsent()[..part]);
         chunk.sent += part;
         bytes -= part;
         if chunk.unsent().is_empty()
-            && let Some(chunk) = held.chunks.pop_front()
+            && let Some(chunk) = pending.chunks.pop_front()
         {
             memory.release(chunk);
         }

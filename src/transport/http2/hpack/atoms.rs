@@ -35,7 +35,6 @@ struct Atom {
     next: u32,
 }
 
-/// The atoms of one core.
 pub struct Atoms {
     atoms: Vec<Atom>,
     buckets: Vec<u32>,
@@ -63,12 +62,10 @@ impl Atoms {
         }
     }
 
-    /// Number of interned fields.
     pub fn len(&self) -> usize {
         self.live
     }
 
-    /// True if no field is interned.
     pub fn is_empty(&self) -> bool {
         self.live == 0
     }
@@ -240,17 +237,17 @@ mod tests {
     #[test]
     fn full_table_rejects_new_fields_and_keeps_existing_ones() {
         let mut atoms = Atoms::new(200);
-        let mut known = Vec::new();
+        let mut ids = Vec::new();
         for number in 0.. {
             match atoms.intern(b"x", format!("{number}").as_bytes()) {
-                Some(id) => known.push(id),
+                Some(id) => ids.push(id),
                 None => break,
             }
         }
-        assert!(known.len() >= 2);
-        assert_eq!(atoms.intern(b"x", b"0"), Some(known[0]));
-        atoms.release(known[0]);
-        atoms.release(known[0]);
+        assert!(ids.len() >= 2);
+        assert_eq!(atoms.intern(b"x", b"0"), Some(ids[0]));
+        atoms.release(ids[0]);
+        atoms.release(ids[0]);
         atoms.sweep();
         assert!(atoms.intern(b"y", b"0").is_some());
     }

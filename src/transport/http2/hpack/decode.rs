@@ -54,9 +54,9 @@ pub fn decode(
     let mut fields = 0;
     while let Some(&first) = rest.first() {
         if first & 0x80 != 0 {
-            indexed(take_integer(&mut rest, 7)?, table, atoms, head)?;
+            decode_indexed(take_integer(&mut rest, 7)?, table, atoms, head)?;
         } else if first & 0x40 != 0 {
-            literal(&mut rest, 6, table, atoms, strings)?;
+            decode_literal(&mut rest, 6, table, atoms, strings)?;
             let (name, value) = (&strings.name, &strings.value);
             match table.insert(name, value, atoms).ok_or(HpackError::AtomsFull)? {
                 // Already interned by other connections: neither copied nor classified again.
@@ -74,7 +74,7 @@ pub fn decode(
             }
             continue;
         } else {
-            literal(&mut rest, 4, table, atoms, strings)?;
+            decode_literal(&mut rest, 4, table, atoms, strings)?;
             head.push_literal(&strings.name, &strings.value);
         }
         fields += 1;
@@ -85,7 +85,12 @@ pub fn decode(
     Ok(())
 }
 
-fn indexed(index: usize, table: &Table, atoms: &Atoms, head: &mut Head) -> Result<(), HpackError> {
+fn decode_indexed(
+    index: usize,
+    table: &Table,
+    atoms: &Atoms,
+    head: &mut Head,
+) -> Result<(), HpackError> {
     match index {
         0 => Err(HpackError::BadIndex),
         1..=static_table::LEN => {
@@ -105,7 +110,7 @@ fn indexed(index: usize, table: &Table, atoms: &Atoms, head: &mut Head) -> Resul
 }
 
 /// Reads a literal's name and value into `strings`.
-fn literal(
+fn decode_literal(
     rest: &mut &[u8],
     prefix_bits: u8,
     table: &Table,

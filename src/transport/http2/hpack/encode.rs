@@ -11,7 +11,6 @@ const DYNAMIC_BASE: usize = static_table::LEN + 1;
 /// The initial table size of both ends (RFC 9113, 6.5.2).
 const TABLE_BYTES_INITIAL: u32 = 4_096;
 
-/// A block to send.
 #[derive(Debug, Clone, Copy)]
 pub enum Block<'a> {
     /// The first preset: the headers of a successful response.
@@ -36,21 +35,19 @@ pub struct Preset {
     table_bytes: u32,
 }
 
-/// The two presets of a server.
 pub struct Presets {
     head: Preset,
     done: Preset,
 }
 
 impl Presets {
-    /// Encodes both presets.
     pub fn new(head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
-        Self { head: Preset::new(head, dynamic(done)), done: Preset::new(done, 0) }
+        Self { head: Preset::new(head, count_dynamic(done)), done: Preset::new(done, 0) }
     }
 }
 
 /// How many of `fields` need an entry in the dynamic table.
-fn dynamic(fields: &[(&str, &str)]) -> usize {
+fn count_dynamic(fields: &[(&str, &str)]) -> usize {
     fields.iter().filter(|field| static_index(field).is_none()).count()
 }
 
@@ -67,7 +64,7 @@ impl Preset {
             older: Vec::new(),
             table_bytes: 0,
         };
-        let mut left = dynamic(fields);
+        let mut left = count_dynamic(fields);
         for field in fields {
             let (name, value) = (field.0.as_bytes(), field.1.as_bytes());
             if let Some(index) = static_index(field) {
@@ -128,11 +125,10 @@ pub fn status(out: &mut Vec<u8>, code: &str) {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerTable {
-    /// The peer's table is empty.
     Empty,
-    /// It holds the head.
+    /// It holds the headers preset.
     Head,
-    /// It holds head and trailers.
+    /// It holds both presets.
     Both,
     /// It is too small: only plain encodings are used.
     TooSmall,
@@ -167,7 +163,6 @@ impl Encoder {
         }
     }
 
-    /// Appends a block.
     pub fn write(&mut self, block: Block<'_>, presets: &Presets, out: &mut Vec<u8>) {
         if let Some(bytes) = self.announce.take() {
             integer::write(out, usize::from(bytes), 5, 0x20);

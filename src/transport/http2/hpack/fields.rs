@@ -6,15 +6,11 @@ use super::static_table;
 /// The kind of a field, as far as HTTP/2 needs it. Stored with each atom, so it is determined once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldKind {
-    /// `:method`
     Method,
-    /// `:scheme`
     Scheme,
     /// `:path`, not empty
     Path,
-    /// `:authority`
     Authority,
-    /// `content-length`
     ContentLength,
     /// Any other allowed field.
     Regular,
@@ -79,7 +75,6 @@ enum Source {
     Scratch { start: u32, name_bytes: u16, value_bytes: u16 },
 }
 
-/// Why a head is not a valid request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeadError {
     /// Breaks a rule of RFC 9113, 8: the stream is reset.
@@ -154,7 +149,6 @@ impl Head {
         }
     }
 
-    /// Adds a literal field.
     pub fn push_literal(&mut self, name: &[u8], value: &[u8]) {
         if !self.admit(name.len() + value.len()) {
             return;
@@ -177,7 +171,7 @@ impl Head {
     }
 
     fn record(&mut self, kind: FieldKind, source: Source) {
-        let fresh = match kind {
+        let is_first = match kind {
             FieldKind::Method => self.method.replace(source).is_none(),
             FieldKind::Path => self.path.replace(source).is_none(),
             FieldKind::Scheme => !std::mem::replace(&mut self.scheme, true),
@@ -193,7 +187,7 @@ impl Head {
             }
         };
         // Pseudo-fields come first, and each only once (RFC 9113, 8.3).
-        self.malformed |= !fresh || self.regular_seen;
+        self.malformed |= !is_first || self.regular_seen;
     }
 
     fn set_content_length(&mut self, value: &[u8]) {
@@ -205,7 +199,6 @@ impl Head {
         self.content_length = Some(number);
     }
 
-    /// Checks the head of a request.
     pub fn check_request(&self, atoms: &Atoms) -> Result<(), HeadError> {
         if self.list_bytes > self.list_bytes_max {
             return Err(HeadError::TooLarge);
@@ -237,7 +230,6 @@ impl Head {
         self.path.map_or(&[], |source| self.resolve(source, atoms).1)
     }
 
-    /// The value of `content-length`, if present.
     pub fn content_length(&self) -> Option<u64> {
         self.content_length
     }

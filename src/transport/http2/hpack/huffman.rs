@@ -124,7 +124,7 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
             bit_count -= length;
             continue;
         }
-        let (symbol, length) = if length == 0 { long(ahead)? } else { (EOS, length) };
+        let (symbol, length) = if length == 0 { decode_long(ahead)? } else { (EOS, length) };
         if length > bit_count {
             // The rest can only be padding.
             return (bit_count < 8 && ahead == u32::MAX).then_some(());
@@ -138,7 +138,7 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
 }
 
 /// The symbol of a code word of more than [`SHORT_BITS`] bits.
-fn long(ahead: u32) -> Option<(u16, u32)> {
+fn decode_long(ahead: u32) -> Option<(u16, u32)> {
     for length in SHORT_BITS as usize + 1..=LENGTH_MAX {
         let word = ahead >> (32 - length);
         let position = word.wrapping_sub(CODE.first[length]);

@@ -4,10 +4,8 @@
 //! client has some 70 of them. As atoms they would cost a few kilobytes a connection and an
 //! allocation a call.
 
-/// The name of the packed field.
 pub const NAME: &[u8] = b"grpc-timeout";
 
-/// The maximum number of digits.
 const DIGITS_MAX: usize = 8;
 const UNITS: &[u8; 6] = b"HMSmun";
 
@@ -19,7 +17,7 @@ impl Packed {
     /// Packs a field; `None` if the text could not be restored exactly.
     pub fn new(name: &[u8], value: &[u8]) -> Option<Self> {
         let (unit, digits) = value.split_last()?;
-        let unit = UNITS.iter().position(|known| known == unit)?;
+        let unit = UNITS.iter().position(|candidate| candidate == unit)?;
         let canonical = digits == b"0" || digits.first().is_some_and(|digit| *digit != b'0');
         let numeric = digits.len() <= DIGITS_MAX && digits.iter().all(u8::is_ascii_digit);
         if name != NAME || !canonical || !numeric {
@@ -45,9 +43,9 @@ impl Packed {
     }
 
     /// Calls the closure with the text of the value.
-    pub fn with_text<R>(self, show: impl FnOnce(&[u8]) -> R) -> R {
+    pub fn with_text<R>(self, f: impl FnOnce(&[u8]) -> R) -> R {
         let (text, start) = self.render();
-        show(&text[start..])
+        f(&text[start..])
     }
 
     /// Bytes of name and value.

@@ -16,7 +16,6 @@ const PACKED: u32 = 1 << 31;
 #[derive(Debug, Clone, Copy)]
 struct Slot(u32);
 
-/// An entry of the dynamic table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
     /// An interned field.
@@ -25,7 +24,6 @@ pub enum Entry {
     Packed(Packed),
 }
 
-/// The result of inserting a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inserted {
     Entry(Entry),
@@ -124,17 +122,14 @@ impl Table {
         self.bytes = 0;
     }
 
-    /// Number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// True if there are no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Heap memory of this table.
     pub fn heap_bytes(&self) -> usize {
         self.entries.capacity() * size_of::<Slot>()
     }

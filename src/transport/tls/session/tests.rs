@@ -21,9 +21,9 @@ fn identity(cert: &GeneratedCert) -> Identity {
 }
 
 fn session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -> Session {
-    let rules =
+    let options =
         ServerOptions { identity: identity(server), clients, versions, ciphers: "", alpn: "h2" };
-    Session::new(Arc::new(rules.config().expect("rules"))).expect("a session")
+    Session::new(Arc::new(options.config().expect("rules"))).expect("a session")
 }
 
 fn client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
@@ -57,13 +57,13 @@ fn exchange(
             client.write_tls(&mut sent).expect("to memory");
         }
         let mut out = Vec::new();
-        let mut refused = None;
+        let mut rejection = None;
         for part in sent.chunks(chunk) {
-            refused = refused.or(server.receive(part, &mut read, &mut out).err());
+            rejection = rejection.or(server.receive(part, &mut read, &mut out).err());
         }
         assert_eq!(client_read(client, &out)?, b"", "nothing but TLS itself");
-        if let Some(refused) = refused {
-            return Err(format!("by the server: {refused}"));
+        if let Some(rejection) = rejection {
+            return Err(format!("by the server: {rejection}"));
         }
         if sent.is_empty() && out.is_empty() {
             return Ok(read);
@@ -136,14 +136,14 @@ fn rejected_peer_receives_an_alert() {
 
 #[test]
 fn sends_no_plaintext_and_alerts_on_invalid_records() {
-    let [_, own, _] = generate();
-    let mut server = session(&own, ClientAuth::Disabled, "");
+    let [_, server_cert, _] = generate();
+    let mut server = session(&server_cert, ClientAuth::Disabled, "");
     let mut out = b"secret".to_vec();
     server.seal(&mut out, 0);
     assert_eq!(out, b"");
     assert!(server.buffer(&[22; 1_000]) && !server.buffer(&[0; BUFFERED_BYTES_MAX]));
-    let refused = server.receive(&[], &mut Vec::new(), &mut out);
-    assert!(refused.is_err());
+    let result = server.receive(&[], &mut Vec::new(), &mut out);
+    assert!(result.is_err());
     assert_eq!(out.first(), Some(&21), "an alert");
 }
 
@@ -153,7 +153,7 @@ fn corrupt_input_is_rejected_without_panic() {
     let [ca, server_cert, client_cert] = generate();
     let trusted = certificates(ca.certificate.as_bytes()).expect("a certificate");
     let mut random = StdRng::seed_from_u64(1);
-    let mut refused = 0;
+    let mut rejected = 0;
     for versions in ["TLSv1.2", "TLSv1.3"].into_iter().cycle().take(300) {
         let clients = ClientAuth::Optional(trusted.clone());
         let mut server = session(&server_cert, clients, versions);
@@ -176,7 +176,7 @@ fn corrupt_input_is_rejected_without_panic() {
             let mut out = Vec::new();
             let chunk = random.random_range(1..=sent.len());
             for part in sent.chunks(chunk) {
-                refused += u32::from(server.receive(part, &mut read, &mut out).is_err());
+                rejected += u32::from(server.receive(part, &mut read, &mut out).is_err());
                 server.seal(&mut vec![1, 2, 3], 0);
             }
             let _ = client_read(&mut client, &out);
@@ -184,21 +184,21 @@ fn corrupt_input_is_rejected_without_panic() {
         server.end(&mut Vec::new());
         assert!(server.receive(&sent, &mut read, &mut Vec::new()).is_err(), "it is over");
     }
-    assert!(refused > 100, "{refused}");
+    assert!(rejected > 100, "{rejected}");
 }
 
 #[test]
 fn inconsistent_options_are_rejected() {
     let [_, server_cert, client_cert] = generate();
     let with = |identity, versions, ciphers| {
-        let rules = ServerOptions {
+        let options = ServerOptions {
             identity,
             clients: ClientAuth::Disabled,
             versions,
             ciphers,
             alpn: "h2",
         };
-        rules.config().map(drop)
+        options.config().map(drop)
     };
     let mixed = Identity { chain: identity(&server_cert).chain, key: identity(&client_cert).key };
     for (identity, versions, ciphers, expected) in [
@@ -207,8 +207,8 @@ fn inconsistent_options_are_rejected() {
         (identity(&server_cert), "", "TLS_RSA_WITH_AES_128_CBC_SHA", "TLS_AES_128_GCM_SHA256"),
         (identity(&server_cert), "TLSv1.2", "TLS_AES_128_GCM_SHA256", "configured TLS versions"),
     ] {
-        let refused = with(identity, versions, ciphers).expect_err(expected);
-        assert!(refused.to_string().contains(expected), "{refused}");
+        let error = with(identity, versions, ciphers).expect_err(expected);
+        assert!(error.to_string().contains(expected), "{error}");
     }
     let java = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
     with(identity(&server_cert), "TLSv1.3,TLSv1", java).expect("a supported version and cipher");

@@ -9,15 +9,15 @@ use crate::wait::WAIT;
 use nacre_api::http_api::route::Verb;
 use nacre_api::http_api::rows;
 use nacre_client::Client;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_proto::request::Kind;
 use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
 use serde_json::json;
 
-/// What only the other group has: its name, and names and contents in it.
+/// Strings that occur only in the other group: its name, and names and contents in it.
 const SECRETS: [&str; 5] = ["zgroup", "zname", "zdeleted", "zcontent", "127.0.0.77"];
 
-/// Groups and names that a request may claim to be about.
+/// The groups and names that requests target.
 const TARGETS: [(&str, &str); 8] = [
     ("g", "own"),
     ("g", ""),
@@ -59,10 +59,10 @@ pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
     assert_eq!(data("/v3/console/core/namespace/list")[0]["configCount"], 0);
 }
 
-fn watch_events(node: &Node, token: &str) -> Messages<WatchEventsResponse> {
+fn watch_events(node: &Node, token: &str) -> GrpcStream<WatchEventsResponse> {
     let path = "/nacre.events.v1.EventService/WatchEvents";
     let (address, fields) = (node.server.grpc_address(), [("accesstoken", token)]);
-    let mut events = Messages::open(address, path, &fields, WAIT).expect("a stream");
+    let mut events = GrpcStream::open(address, path, &fields, WAIT).expect("a stream");
     events.send(&WatchEventsRequest::default()).expect("send");
     events.next(WAIT).expect("the first response");
     events

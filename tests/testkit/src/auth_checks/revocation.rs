@@ -1,10 +1,10 @@
-//! A password reset or a deletion ends everything that the user had authenticated.
+//! A password reset or a user deletion ends all of the user's authenticated sessions.
 
 use super::{Node, PASSWORD, call, unbound_token};
 use crate::http::raw::RawConnection;
 use crate::wait::{WAIT, until};
 use nacre_client::Client;
-use nacre_client::messages::Messages;
+use nacre_client::messages::GrpcStream;
 use nacre_proto::xds::discovery::DiscoveryRequest;
 use serde_json::json;
 
@@ -33,7 +33,7 @@ pub fn metric(node: &Node, name: &str) -> f64 {
 /// Everything that a token can keep open.
 pub struct Sessions {
     connections: Vec<Client>,
-    streams: Vec<Messages<()>>,
+    streams: Vec<GrpcStream<()>>,
     poll: RawConnection,
 }
 
@@ -59,7 +59,7 @@ impl Sessions {
         ];
         let mut streams = typed_streams(node, &STREAMS, token);
         let (address, fields) = (node.server.grpc_address(), [("accesstoken", token)]);
-        let mut xds = Messages::open(address, XDS, &fields, WAIT).expect("a stream");
+        let mut xds = GrpcStream::open(address, XDS, &fields, WAIT).expect("a stream");
         let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster".to_owned();
         xds.send(&DiscoveryRequest { type_url, ..Default::default() }).expect("send");
         xds.next(WAIT).expect("the clusters");
@@ -92,7 +92,7 @@ impl Sessions {
 }
 
 /// Opens these streams, and reads the first message of each.
-fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<Messages<()>> {
+fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
     let open = |method: &&str| {
         let path =
             nacre_api::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
@@ -104,11 +104,11 @@ fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<Messages<()>
 }
 
 pub fn resets_and_deletions_revoke(node: &mut Node) {
-    let bystander = [node.user("other", "dev:*:*", "r"), unbound_token("other")];
+    let other_user = [node.user("other", "dev:*:*", "r"), unbound_token("other")];
     let reset = [node.user("reset", "dev:*:*", "rw"), unbound_token("reset")];
     let deleted = [node.user("deleted", "dev:*:*", "rw"), unbound_token("deleted")];
     assert!(reset.iter().chain(&deleted).all(|token| is_accepted(node, token)));
-    let mut unaffected = typed_streams(node, &["Subscribe"], &bystander[0]).remove(0);
+    let mut unaffected = typed_streams(node, &["Subscribe"], &other_user[0]).remove(0);
 
     let sessions = Sessions::open(node, &reset[0]);
     node.admin_ok("PUT", "/v3/auth/user?username=reset&newPassword=second-secret");
@@ -136,7 +136,7 @@ pub fn resets_and_deletions_revoke(node: &mut Node) {
         }
         assert!(reset.iter().all(|token| is_revoked(node, "reset", token)));
         assert!(deleted.iter().all(|token| is_revoked(node, "deleted", token)));
-        assert!(bystander.iter().chain([&renewed]).all(|token| is_accepted(node, token)));
+        assert!(other_user.iter().chain([&renewed]).all(|token| is_accepted(node, token)));
     }
 }
 

@@ -31,7 +31,6 @@ impl RawConnection {
         let _ = self.0.get_ref().shutdown(Shutdown::Write);
     }
 
-    /// Sends a request without a body, and reads the response.
     pub fn request(&mut self, method: &str, target: &str) -> Response {
         self.request_with(method, target, "", b"")
     }

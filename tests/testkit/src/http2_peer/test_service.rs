@@ -59,7 +59,10 @@ pub struct TestService {
 impl Service for TestService {
     fn route(&mut self, path: &[u8]) -> Option<Method> {
         let name = path.strip_prefix(b"/grpc.testing.TestService/")?;
-        METHODS.iter().find(|(known, _)| known.as_bytes() == name).map(|(_, method)| *method)
+        METHODS
+            .iter()
+            .find(|(candidate, _)| candidate.as_bytes() == name)
+            .map(|(_, method)| *method)
     }
 
     fn on_start<'h>(
@@ -94,7 +97,7 @@ impl Service for TestService {
     fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_compressed = std::mem::take(&mut self.is_compressed);
         let replies = match method.id {
-            EMPTY => Ok(vec![last(&())]),
+            EMPTY => Ok(vec![last_message(&())]),
             UNARY => self.unary(stream, message, is_compressed),
             INPUT => self.input(stream, message, is_compressed),
             _ => output(message),
@@ -108,7 +111,7 @@ impl Service for TestService {
     fn half_closed(&mut self, stream: u32, method: Method) {
         let reply = if method.id == INPUT {
             let sum = self.calls.get(&stream).map_or(0, |call| call.payload_bytes);
-            last(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
+            last_message(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
         } else {
             Reply::End
         };
@@ -117,7 +120,7 @@ impl Service for TestService {
 
     fn reset(&mut self, stream: u32, _: Method) {
         self.calls.remove(&stream);
-        self.replies.retain(|(of, _)| *of != stream);
+        self.replies.retain(|(id, _)| *id != stream);
     }
 }
 
@@ -141,25 +144,25 @@ impl Call {
 }
 
 /// The only message of a response.
-fn last(message: &impl Message) -> Reply {
+fn last_message(message: &impl Message) -> Reply {
     Reply::Message { bytes: message.encode_to_vec(), compressed: false, is_last: true }
 }
 
 fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Reply {
     let payload = Some(Payload { body: vec![0; size as usize] });
-    let compressed = compressed.is_some_and(|wanted| wanted.value);
+    let compressed = compressed.is_some_and(|flag| flag.value);
     Reply::Message { bytes: Response { payload }.encode_to_vec(), compressed, is_last }
 }
 
 /// The status that a request asks for.
-fn echoed(status: EchoStatus) -> Reply {
+fn echo_status(status: EchoStatus) -> Reply {
     // The interop cases request no other status.
     assert_eq!(status.code, Status::Unknown as i32);
     Reply::Fail(Status::Unknown, status.message)
 }
 
 /// Rejects a message whose compression differs from what it declares.
-fn compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Reply> {
+fn check_compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Reply> {
     let is_wrong = expected.is_some_and(|expected| expected.value != is_compressed);
     let text = format!("the message came with compression: {is_compressed}");
     is_wrong.then_some(Reply::Fail(Status::InvalidArgument, text))
@@ -168,8 +171,9 @@ fn compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Reply
 fn output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
     let request = StreamingOutputCallRequest::decode(message)?;
     let parameters = request.response_parameters.into_iter();
-    let mut replies: Vec<_> = parameters.map(|of| payload(of.size, of.compressed, false)).collect();
-    replies.extend(request.response_status.map(echoed));
+    let mut replies: Vec<_> =
+        parameters.map(|entry| payload(entry.size, entry.compressed, false)).collect();
+    replies.extend(request.response_status.map(echo_status));
     Ok(replies)
 }
 
@@ -181,9 +185,9 @@ impl TestService {
         is_compressed: bool,
     ) -> Result<Vec<Reply>, DecodeError> {
         let request = SimpleRequest::decode(message)?;
-        let refused = compression(request.expect_compressed, is_compressed);
-        if let Some(failed) = refused.or(request.response_status.map(echoed)) {
-            return Ok(vec![failed]);
+        let rejection = check_compression(request.expect_compressed, is_compressed);
+        if let Some(failure) = rejection.or(request.response_status.map(echo_status)) {
+            return Ok(vec![failure]);
         }
         let call = self.calls.get_mut(&stream);
         if let Some(call) = call.filter(|_| request.response_compressed.is_some()) {
@@ -202,16 +206,15 @@ impl TestService {
         if let Some(call) = self.calls.get_mut(&stream) {
             call.payload_bytes += request.payload.map_or(0, |payload| payload.body.len());
         }
-        Ok(compression(request.expect_compressed, is_compressed).into_iter().collect())
+        Ok(check_compression(request.expect_compressed, is_compressed).into_iter().collect())
     }
 
-    /// Sends the pending replies.
     pub fn reply(&mut self, connection: &mut Connection, codec: &mut Codec, out: &mut Vec<u8>) {
-        for (stream, answer) in std::mem::take(&mut self.replies) {
+        for (stream, reply) in std::mem::take(&mut self.replies) {
             let Some(call) = self.calls.get(&stream) else { continue };
             let (head, trailers) = call.blocks();
             let end = End::Trailers(trailers);
-            let is_open = match answer {
+            let is_open = match reply {
                 Reply::Message { bytes, compressed, is_last } => {
                     let (prefix, bytes) = framed(bytes, compressed);
                     let body = Body { prefix: &prefix, tail: &bytes, ..Body::default() };

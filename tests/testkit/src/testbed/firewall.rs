@@ -1,11 +1,11 @@
 //! Firewall rules for the connections between nodes. [`super::network`] applies them.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RuleAction {
     /// Nothing is delivered, and no error is reported.
     Drop,
-    /// The connection is reset. If the rule covers every new connection to a node, they are
-    /// refused instead: the proxy cannot tell who connects before it has accepted.
+    /// The connection is reset. If the rule covers every new connection to a node, they are refused
+    /// instead: the proxy cannot identify the source before accepting.
     Reject,
 }
 
@@ -30,7 +30,7 @@ pub enum Age {
 /// opens to node 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
-    pub verdict: Verdict,
+    pub action: RuleAction,
     /// The node that opened the connection.
     pub from: Option<usize>,
     pub to: Option<usize>,
@@ -41,8 +41,8 @@ pub struct Rule {
 
 impl Rule {
     pub const DROP: Self =
-        Self { verdict: Verdict::Drop, from: None, to: None, kind: None, age: None };
-    pub const REJECT: Self = Self { verdict: Verdict::Reject, ..Self::DROP };
+        Self { action: RuleAction::Drop, from: None, to: None, kind: None, age: None };
+    pub const REJECT: Self = Self { action: RuleAction::Reject, ..Self::DROP };
 
     pub fn from(self, node: usize) -> Self {
         Self { from: Some(node), ..self }
@@ -68,7 +68,7 @@ impl Rule {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Connection {
-    /// Rises with each accepted connection.
+    /// Increases with each accepted connection.
     pub number: u64,
     pub from: usize,
     pub to: usize,
@@ -77,7 +77,7 @@ pub(super) struct Connection {
 
 #[derive(Default)]
 pub(super) struct Firewall {
-    /// Each rule with the number of the first connection that is new to it.
+    /// Each rule with the number of the first connection accepted after it was added.
     rules: Vec<(Rule, u64)>,
     accepted: u64,
 }
@@ -97,22 +97,22 @@ impl Firewall {
         self.accepted - 1
     }
 
-    /// The verdict of the first rule that matches.
-    pub fn verdict(&self, connection: Connection) -> Option<Verdict> {
+    /// The action of the first matching rule.
+    pub fn action(&self, connection: Connection) -> Option<RuleAction> {
         let matches = |(rule, first_new): &&(Rule, u64)| {
             let age = if connection.number < *first_new { Age::Established } else { Age::New };
             rule.from.is_none_or(|from| from == connection.from)
                 && rule.to.is_none_or(|to| to == connection.to)
                 && rule.kind.is_none_or(|kind| Some(kind) == connection.kind)
-                && rule.age.is_none_or(|wanted| wanted == age)
+                && rule.age.is_none_or(|expected| expected == age)
         };
-        self.rules.iter().find(matches).map(|(rule, _)| rule.verdict)
+        self.rules.iter().find(matches).map(|(rule, _)| rule.action)
     }
 
     /// Whether every new connection to `node` is rejected.
     pub fn refuses(&self, node: usize) -> bool {
         self.rules.iter().any(|(rule, _)| {
-            matches!(rule, Rule { verdict: Verdict::Reject, from: None, kind: None, .. })
+            matches!(rule, Rule { action: RuleAction::Reject, from: None, kind: None, .. })
                 && rule.to.is_none_or(|to| to == node)
                 && rule.age != Some(Age::Established)
         })

@@ -5,7 +5,7 @@
 //! advertises host `n + 128`, where the proxy listens on the peer port while the node runs.
 
 use super::endpoint::HTTP_PORT;
-use super::firewall::{Age, Connection, Firewall, Rule, Verdict, classify};
+use super::firewall::{Age, Connection, Firewall, Rule, RuleAction, classify};
 use super::socket_owner::{owns_socket, socket_inode};
 use futures_lite::future;
 use rustix::net::sockopt::set_socket_linger;
@@ -74,9 +74,9 @@ struct State {
 }
 
 #[derive(Clone, Default)]
-struct Shared(Arc<Mutex<State>>);
+struct NetworkState(Arc<Mutex<State>>);
 
-impl Shared {
+impl NetworkState {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().expect("the proxy has not panicked")
     }
@@ -101,7 +101,7 @@ impl Shared {
 pub struct Network {
     /// Bound to host 0 of the subnet, which reserves the subnet among all test processes.
     reservation: TcpListener,
-    state: Shared,
+    state: NetworkState,
     runtime: Handle,
     /// The proxy's thread runs until this task ends.
     lifetime: tokio::task::AbortHandle,
@@ -230,18 +230,23 @@ impl Drop for Network {
     }
 }
 
-/// The address under which other nodes know the node that listens on `ip`.
+/// The advertised address of the node that listens on `ip`.
 pub fn advertised(ip: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::from_bits(ip.to_bits() | ADVERTISED_BIT)
 }
 
-/// Where other nodes connect to the node that listens on `ip`.
+/// The address that peers connect to for the node that listens on `ip`.
 pub fn peer_port(ip: Ipv4Addr) -> SocketAddr {
     (advertised(ip), PEER_PORT).into()
 }
 
 /// Forwards one connection to the node `to` until either side closes it.
-async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) -> io::Result<()> {
+async fn forward(
+    state: NetworkState,
+    mut client: TcpStream,
+    to: usize,
+    ip: Ipv4Addr,
+) -> io::Result<()> {
     let (SocketAddr::V4(source), SocketAddr::V4(proxy)) =
         (client.peer_addr()?, client.local_addr()?)
     else {
@@ -259,7 +264,7 @@ async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) 
     let flow = Flow { state, connection };
     let mut server = None;
     let relays = async {
-        flow.pass((from, to)).await?;
+        flow.wait_passable((from, to)).await?;
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
         let server = server.insert(socket.connect((ip, PEER_PORT).into()).await?);
@@ -270,7 +275,7 @@ async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) 
         future::or(requests, relay(&flow, (to, from), from_server, to_client)).await
     };
     let outcome = future::or(flow.rejected(), relays).await;
-    if flow.verdict() == Some(Verdict::Reject) {
+    if flow.action() == Some(RuleAction::Reject) {
         for stream in server.iter().chain([&client]) {
             set_socket_linger(stream, Some(Duration::ZERO))?;
         }
@@ -280,7 +285,7 @@ async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) 
 
 /// A connection, and the faults that apply to it.
 struct Flow {
-    state: Shared,
+    state: NetworkState,
     connection: Mutex<Connection>,
 }
 
@@ -289,26 +294,26 @@ impl Flow {
         self.connection.lock().expect("the proxy has not panicked")
     }
 
-    fn verdict(&self) -> Option<Verdict> {
+    fn action(&self) -> Option<RuleAction> {
         let connection = *self.connection();
-        self.state.lock().firewall.verdict(connection)
+        self.state.lock().firewall.action(connection)
     }
 
     /// Fails as soon as a rule rejects the connection, even if it is idle.
     async fn rejected(&self) -> io::Result<()> {
         let mut rule_added = self.state.lock().rule_added.subscribe();
-        while self.verdict() != Some(Verdict::Reject) {
+        while self.action() != Some(RuleAction::Reject) {
             rule_added.changed().await.expect("the state holds the sender");
         }
         Err(io::ErrorKind::ConnectionReset.into())
     }
 
     /// Waits while the traffic in `direction` is dropped. Fails after [`CUT_TIMEOUT`].
-    async fn pass(&self, direction: Direction) -> io::Result<()> {
+    async fn wait_passable(&self, direction: Direction) -> io::Result<()> {
         let deadline = Instant::now() + CUT_TIMEOUT;
         loop {
-            match self.verdict() {
-                Some(Verdict::Reject) => return Err(io::ErrorKind::ConnectionReset.into()),
+            match self.action() {
+                Some(RuleAction::Reject) => return Err(io::ErrorKind::ConnectionReset.into()),
                 None if !self.state.link(direction).is_cut => return Ok(()),
                 _ if Instant::now() > deadline => return Err(io::ErrorKind::TimedOut.into()),
                 _ => sleep(CUT_POLL_INTERVAL).await,
@@ -333,7 +338,7 @@ async fn relay(
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         while let Some((_, chunk)) = in_flight.front().filter(|(at, _)| *at <= Instant::now()) {
-            flow.pass(direction).await?;
+            flow.wait_passable(direction).await?;
             if chunk.is_empty() {
                 return Ok(());
             }

@@ -43,9 +43,9 @@ impl Status {
     }
 
     /// The sorted addresses of the voters, or of the learners.
-    pub fn members(&self, votes: bool) -> Vec<String> {
+    pub fn members(&self, is_voter: bool) -> Vec<String> {
         let all = self.json["store"]["members"].as_array().into_iter().flatten();
-        let selected = all.filter(|member| member["votes"] == votes);
+        let selected = all.filter(|member| member["votes"] == is_voter);
         let mut addresses: Vec<String> =
             selected.filter_map(|member| Some(member["address"].as_str()?.to_owned())).collect();
         addresses.sort();
@@ -97,7 +97,7 @@ impl Node {
         let ip = self.endpoint.ip();
         let mut log = File::options().create(true).append(true).open(&self.log).expect("a log");
         writeln!(log, "=== start as {} with {:?}", self.address(), self.list).expect("write");
-        let own = [
+        let defaults = [
             format!("nacos.member.list={}", self.list.join(",")),
             format!("nacos.inetutils.ip-address={}", advertised(ip)),
             "nacos.deployment.type=server".to_owned(),
@@ -106,7 +106,7 @@ impl Node {
         let mut command = Command::new(&self.binary);
         command.args(["--host", &ip.to_string(), "--port", &HTTP_PORT.to_string()]);
         command.arg("--data").arg(&self.data);
-        command.args(own.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));
+        command.args(defaults.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("share the log")).stderr(log);
         self.disk.attach(&mut command);
         self.clock.attach(&mut command);
@@ -146,7 +146,6 @@ impl Node {
         }
     }
 
-    /// Sends SIGTERM and waits for the exit.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         self.wait_exit()

@@ -28,18 +28,18 @@ const LENGTHS: [u8; 257] = [
 struct Table {
     symbols: [u16; 257],
     first_code: [u32; BITS_MAX + 2],
-    first_at: [u16; BITS_MAX + 2],
+    first_index: [u16; BITS_MAX + 2],
 }
 
 const TABLE: Table = build();
 
 const fn build() -> Table {
     let mut table =
-        Table { symbols: [0; 257], first_code: [0; BITS_MAX + 2], first_at: [0; BITS_MAX + 2] };
+        Table { symbols: [0; 257], first_code: [0; BITS_MAX + 2], first_index: [0; BITS_MAX + 2] };
     let (mut bits, mut at, mut code) = (1, 0, 0u32);
     while bits <= BITS_MAX + 1 {
         table.first_code[bits] = code;
-        table.first_at[bits] = at as u16;
+        table.first_index[bits] = at as u16;
         let mut symbol = 0;
         while symbol < LENGTHS.len() {
             if LENGTHS[symbol] as usize == bits {
@@ -56,17 +56,17 @@ const fn build() -> Table {
 }
 
 /// Decodes a string; `None` for EOS inside it or padding that is not up to seven one bits.
-pub(super) fn decode(packed: &[u8]) -> Option<Vec<u8>> {
-    let mut text = Vec::with_capacity(packed.len() * 8 / 5);
+pub(super) fn decode(encoded: &[u8]) -> Option<Vec<u8>> {
+    let mut text = Vec::with_capacity(encoded.len() * 8 / 5);
     let (mut code, mut bits) = (0u32, 0usize);
-    for byte in packed {
+    for byte in encoded {
         for shift in (0..8).rev() {
             code = code << 1 | u32::from(byte >> shift & 1);
             bits += 1;
-            let count = TABLE.first_at[bits + 1] - TABLE.first_at[bits];
+            let count = TABLE.first_index[bits + 1] - TABLE.first_index[bits];
             let offset = code.wrapping_sub(TABLE.first_code[bits]);
             if offset < u32::from(count) {
-                let symbol = TABLE.symbols[usize::from(TABLE.first_at[bits]) + offset as usize];
+                let symbol = TABLE.symbols[usize::from(TABLE.first_index[bits]) + offset as usize];
                 if usize::from(symbol) == EOS {
                     return None;
                 }

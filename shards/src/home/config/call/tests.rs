@@ -112,8 +112,8 @@ fn requests_fail_as_starting_until_log_is_replayed() {
 
 #[test]
 fn full_queue_rejects_publish_after_one_second() {
-    let lanes = QueueLimits { requests_max: 3, requests_reserved: 2, changes_max: 1 };
-    let mut centre = ConfigFixture::new(Settings { queues: Some(lanes), ..Settings::default() });
+    let limits = QueueLimits { requests_max: 3, requests_reserved: 2, changes_max: 1 };
+    let mut centre = ConfigFixture::new(Settings { queues: Some(limits), ..Settings::default() });
     let conn = centre.client(1);
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
     assert_eq!(requests(&centre.call(conn, Kind::ConfigPublish, json)).len(), 1);
@@ -131,21 +131,21 @@ fn commit_error_is_returned_with_its_reason() {
     let conn = centre.client(1);
     let waiter = crate::message::waiter::Waiter { conn, stream: 5 };
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
-    for unready in
+    for error in
         [CommitError::Full, CommitError::ReadOnly, CommitError::Latched, CommitError::NoLeader]
     {
         centre.call(conn, Kind::ConfigPublish, json);
         let core_reply = crate::message::CoreReply::Proposed {
             waiter,
             purpose: Purpose::Publish,
-            outcome: Err(unready),
+            outcome: Err(error),
         };
         let effects = centre.bench.owner_reply(core_reply);
         let [Effect::Reply { delay_ms: 1_000, .. }] = &effects[..] else { panic!("{effects:?}") };
         let answer = one_reply(&effects);
         assert_eq!(
             (&answer["errorCode"], &answer["message"]),
-            (&json!(503), &json!(unready.message()))
+            (&json!(503), &json!(error.message()))
         );
     }
 }
@@ -175,7 +175,7 @@ fn listen_returns_configs_whose_md5_differs() {
     assert_eq!(changed(centre.request(conn, Kind::ConfigBatchListen, "{}")), json!([]));
 }
 
-/// Some SDKs listen again only minutes after they have read what has changed.
+/// Some SDKs send their next listen request only minutes after reading a change.
 #[test]
 fn query_updates_listener_md5() {
     let mut centre = fixture();

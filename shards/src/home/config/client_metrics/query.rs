@@ -32,7 +32,7 @@ impl ClientQueries {
     ) {
         if self.0.len() >= CLIENT_QUERIES_MAX {
             let text = "Too many concurrent client metrics queries, please try again later.";
-            return self.clients_queried(
+            return self.send_result(
                 cx,
                 from,
                 waiter,
@@ -103,11 +103,11 @@ impl ClientQueries {
         }
     }
 
-    /// The timer entry of the oldest query expired.
+    /// Ends the queries that have timed out.
     pub(crate) fn client_queries_due(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
-        let is_over = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.run_time_ms;
-        let over: Vec<_> = self.0.extract_if(.., is_over).collect();
-        for in_flight in over {
+        let is_expired = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.run_time_ms;
+        let expired: Vec<_> = self.0.extract_if(.., is_expired).collect();
+        for in_flight in expired {
             self.end_client_query(cx, in_flight, turn);
         }
         if let Some(next) = self.0.iter().map(|in_flight| in_flight.until_ms).min() {
@@ -116,11 +116,11 @@ impl ClientQueries {
     }
 
     fn end_client_query(&mut self, cx: &mut Context, in_flight: PendingQuery, turn: &mut Turn<'_>) {
-        let PendingQuery { from, waiter, responses: answers, .. } = in_flight;
-        self.clients_queried(cx, from, waiter, CallResult::Metrics(answers), turn);
+        let PendingQuery { from, waiter, responses, .. } = in_flight;
+        self.send_result(cx, from, waiter, CallResult::Metrics(responses), turn);
     }
 
-    fn clients_queried(
+    fn send_result(
         &mut self,
         cx: &mut Context,
         from: Core,
@@ -131,7 +131,7 @@ impl ClientQueries {
         match waiter.conn.ticket().filter(|_| from == cx.env.home.0) {
             Some(ticket) => turn.reply(ticket, reply),
             None => {
-                let core_reply = CoreReply::ApiReply { waiter, answer: reply };
+                let core_reply = CoreReply::ApiReply { waiter, result: reply };
                 turn.effects.push(Effect::CoreReply { to: Home(from), core_reply });
             }
         }

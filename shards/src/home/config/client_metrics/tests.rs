@@ -12,7 +12,7 @@ use crate::settings::Settings;
 const CALLER: Waiter = Waiter::for_ticket(Home(OWNER), 7);
 
 /// A core with config clients at one address.
-fn bench(clients: u32) -> Fixture {
+fn fixture(clients: u32) -> Fixture {
     let mut bench = Fixture::new(Settings::default());
     for slot in 0..clients {
         let conn = bench.connect(slot);
@@ -28,7 +28,7 @@ fn query_clients(bench: &mut Fixture, client_ip: &str, config: Option<&str>) -> 
     })
 }
 
-fn asked(effects: &[Effect]) -> Vec<(ConnKey, u64)> {
+fn sent_queries(effects: &[Effect]) -> Vec<(ConnKey, u64)> {
     let asked = effects.iter().map(|effect| match effect {
         Effect::Push { conn, body } => (*conn, id_of(body)),
         other => panic!("{other:?}"),
@@ -51,7 +51,7 @@ fn responses(effects: &[Effect]) -> Vec<&[u8]> {
         [
             Effect::CoreReply {
                 to: Home(OWNER),
-                core_reply: CoreReply::ApiReply { waiter: CALLER, answer },
+                core_reply: CoreReply::ApiReply { waiter: CALLER, result: answer },
             },
         ] => match answer {
             CallResult::Metrics(answers) => answers.iter().map(|answer| &answer[..]).collect(),
@@ -63,9 +63,9 @@ fn responses(effects: &[Effect]) -> Vec<&[u8]> {
 
 #[test]
 fn query_awaits_all_config_clients_at_an_address() {
-    let mut bench = bench(2);
+    let mut bench = fixture(2);
     let naming = bench.client(9);
-    let asked = asked(&query_clients(&mut bench, "192.0.2.2", None));
+    let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
     assert!(asked.len() == 2 && asked.iter().all(|(conn, _)| *conn != naming));
     assert_eq!(respond(&mut bench, asked[0], "first"), []);
     assert_eq!(respond(&mut bench, asked[0], "again"), [], "it answered already");
@@ -77,8 +77,8 @@ fn query_awaits_all_config_clients_at_an_address() {
 
 #[test]
 fn unresponsive_client_is_omitted() {
-    let mut bench = bench(2);
-    let asked = asked(&query_clients(&mut bench, "192.0.2.2", None));
+    let mut bench = fixture(2);
+    let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
     assert_eq!(respond(&mut bench, asked[1], "second"), []);
     bench.handle(Message::Disconnected { conn: asked[0].0 });
     assert_eq!(bench.pass(CLIENT_QUERY_MS - 50), []);
@@ -90,14 +90,14 @@ fn unresponsive_client_is_omitted() {
 
 #[test]
 fn excess_queries_are_rejected_and_oversized_responses_dropped() {
-    let mut bench = bench(1);
+    let mut bench = fixture(1);
     for _ in 0..CLIENT_QUERIES_MAX {
-        assert_eq!(asked(&query_clients(&mut bench, "192.0.2.2", None)).len(), 1);
+        assert_eq!(sent_queries(&query_clients(&mut bench, "192.0.2.2", None)).len(), 1);
     }
     let refused = query_clients(&mut bench, "192.0.2.2", None);
     let [
         Effect::CoreReply {
-            core_reply: CoreReply::ApiReply { answer: CallResult::Rejected(refused), .. },
+            core_reply: CoreReply::ApiReply { result: CallResult::Rejected(refused), .. },
             ..
         },
     ] = &refused[..]
@@ -106,7 +106,7 @@ fn excess_queries_are_rejected_and_oversized_responses_dropped() {
     };
     assert_eq!(refused.reason, ErrorKind::Busy);
     bench.pass(2 * CLIENT_QUERY_MS);
-    let asked = asked(&query_clients(&mut bench, "192.0.2.2", None));
+    let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
     let long = "x".repeat(CLIENT_QUERY_BYTES_MAX + 1);
     assert!(responses(&respond(&mut bench, asked[0], &long)).is_empty());
 }
@@ -114,7 +114,7 @@ fn excess_queries_are_rejected_and_oversized_responses_dropped() {
 /// The format that Java's `ClientConfigMetricRequest` expects (`grpc-protocol.md` 11.3).
 #[test]
 fn request_names_config_by_group_key() {
-    let mut bench = bench(1);
+    let mut bench = fixture(1);
     let effects = query_clients(&mut bench, "192.0.2.2", Some("d+g"));
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     let json: serde_json::Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();

@@ -39,7 +39,7 @@ struct PollCounts {
     returned: u32,
 }
 
-/// By address and tag.
+/// Keyed by client address and tag.
 type ClientCounts = BTreeMap<(Box<str>, Box<str>), PollCounts>;
 
 #[derive(Debug)]
@@ -102,8 +102,9 @@ impl Receipts {
         self.enforce_limits();
     }
 
-    pub(super) fn expire(&mut self, lived_ms: u64) {
-        while self.changes.front().is_some_and(|it| it.run_time_ms + POLL_RECEIPT_MS <= lived_ms) {
+    pub(super) fn expire(&mut self, run_time_ms: u64) {
+        while self.changes.front().is_some_and(|it| it.run_time_ms + POLL_RECEIPT_MS <= run_time_ms)
+        {
             self.remove_oldest();
         }
     }
@@ -115,7 +116,7 @@ impl Receipts {
         }
     }
 
-    /// Returns the number of its entries.
+    /// Returns the number of entries removed.
     fn remove_oldest(&mut self) -> usize {
         let Some(oldest) = self.changes.pop_front() else { return 0 };
         if self.latest.get(&oldest.key) == Some(&self.first) {
@@ -161,11 +162,11 @@ impl Receipts {
         &self,
         tables: &Tables,
         key: &ConfigKey,
-        lived_ms: u64,
+        run_time_ms: u64,
         held: impl Iterator<Item = (Labels<'a>, Option<Md5>)>,
     ) -> Vec<PollReceipt> {
         let is_valid =
-            |it: &&RecentChange| it.key == *key && lived_ms < it.run_time_ms + POLL_RECEIPT_MS;
+            |it: &&RecentChange| it.key == *key && run_time_ms < it.run_time_ms + POLL_RECEIPT_MS;
         let changes = self.changes.iter().filter(is_valid);
         let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.clients.clone())).collect();
         changes.iter_mut().flat_map(|(_, all)| all.values_mut()).for_each(|counts| counts.held = 0);

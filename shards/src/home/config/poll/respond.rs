@@ -14,7 +14,7 @@ use crate::message::config::{ChangedConfig, Poll, PollItem};
 use crate::message::result::{CallError, CallResult};
 use crate::time::expand_deadline;
 use crate::validate;
-use crate::validate::read::serving;
+use crate::validate::read::check_ready;
 use crate::wheel::{Tick, Timer, Wheel};
 
 impl ConfigListeners {
@@ -26,7 +26,7 @@ impl ConfigListeners {
         poll: Poll,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        serving(&cx.env.config_tables)?;
+        check_ready(&cx.env.config_tables)?;
         let tag = validate::config::listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|rejection| CallError::invalid(rejection.message))?;
         cx.env.counters.configs.polls += 1;
@@ -34,8 +34,8 @@ impl ConfigListeners {
         let differs = |item: &&PollItem| {
             let name = item.key.name();
             let slot = cx.env.config_tables.slot(name.slot());
-            let seen = slot.get(name).and_then(|entry| entry.variant_for(labels));
-            !seen.map_or(item.md5.is_empty(), |seen| seen.md5.eq_hex(&item.md5))
+            let served = slot.get(name).and_then(|entry| entry.variant_for(labels));
+            !served.map_or(item.md5.is_empty(), |served| served.md5.eq_hex(&item.md5))
         };
         let (mut changed, mut unverified) = (Vec::new(), Vec::new());
         for item in poll.items.iter().filter(differs) {
@@ -117,7 +117,7 @@ impl Polls {
     /// The links of a poll, in the order of its request.
     fn links(&self, poll: u32) -> Vec<u32> {
         let (mut links, mut next) = (Vec::new(), self.held[poll].first);
-        while let Some(link) = self.waits.get(next) {
+        while let Some(link) = self.links.get(next) {
             links.push(std::mem::replace(&mut next, link.next));
         }
         links.reverse();
@@ -125,7 +125,7 @@ impl Polls {
     }
 
     fn current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
-        let entry = tables.get(self.configs[self.waits[link].config].key.name());
+        let entry = tables.get(self.configs[self.links[link].config].key.name());
         self.change_for(link, entry.as_ref())
     }
 
@@ -139,7 +139,7 @@ impl Polls {
         self.held[poll].is_urgent = is_urgent;
         for link in self.links(poll) {
             let is_current = self.current_change(link, tables).is_none();
-            let link = &mut self.waits[link];
+            let link = &mut self.links[link];
             (link.was_current, link.is_unverified) =
                 (is_current, link.md5.is_some() && !is_current);
         }
@@ -149,7 +149,7 @@ impl Polls {
     pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
         let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
         for link in self.links(poll) {
-            self.waits[link].is_unverified = false;
+            self.links[link].is_unverified = false;
         }
         let changed = self.changes(poll, tables);
         if is_urgent || !changed.is_empty() {
@@ -164,22 +164,22 @@ impl Polls {
             && visits > 0
             && let Some(config) = self.fanning.pop_front()
         {
-            let Some(awaited) = self.configs.get(config) else { continue };
-            let entry = tables.get(awaited.key.name());
-            let mut over = false;
-            while left > 0 && visits > 0 && !over {
-                let Some(wait) = self.next_wait(config) else {
-                    over = true;
+            let Some(polled) = self.configs.get(config) else { continue };
+            let entry = tables.get(polled.key.name());
+            let mut is_done = false;
+            while left > 0 && visits > 0 && !is_done {
+                let Some(link) = self.next_link(config) else {
+                    is_done = true;
                     continue;
                 };
                 visits -= 1;
-                if let Some(changed) = self.change_for(wait, entry.as_ref()) {
+                if let Some(changed) = self.change_for(link, entry.as_ref()) {
                     left -= 1;
-                    let poll = self.waits[wait].poll;
+                    let poll = self.links[link].poll;
                     self.complete(poll, vec![changed], tables, turn);
                 }
             }
-            if !over {
+            if !is_done {
                 self.fanning.push_back(config);
             }
         }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::config::rules::ConfigSettings;
-use crate::config::switches::Switches;
+use crate::config::switches::PollSwitches;
 use crate::home::config::fixture::ConfigFixture;
 use crate::key::ConfigName;
 use crate::limits::{POLL_MS_MAX, POLLS_PER_TURN_MAX};
@@ -26,8 +26,8 @@ fn item(data_id: &str, md5: &str) -> PollItem {
     PollItem { key: key(data_id), md5: md5.into(), with_tenant: false }
 }
 
-fn poll_of(wants: Vec<PollItem>) -> Poll {
-    Poll { items: wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
+fn poll_of(items: Vec<PollItem>) -> Poll {
+    Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
 }
 
 fn send(centre: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect> {
@@ -40,15 +40,15 @@ fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<St
 
 /// Completed tickets, each with the dataIds in its response.
 fn completed(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
-    let of = |effect: &Effect| match effect {
-        Effect::ApiReply { ticket, answer: CallResult::Changed(changed) } => {
+    let completion = |effect: &Effect| match effect {
+        Effect::ApiReply { ticket, result: CallResult::Changed(changed) } => {
             let names = changed.iter().map(|changed| changed.name().data_id.to_owned());
             Some((*ticket, names.collect()))
         }
-        Effect::ApiReply { answer, .. } => panic!("{answer:?}"),
+        Effect::ApiReply { result: answer, .. } => panic!("{answer:?}"),
         _ => None,
     };
-    effects.iter().filter_map(of).collect()
+    effects.iter().filter_map(completion).collect()
 }
 
 fn one(ticket: u32, data_id: &str) -> Vec<(u32, Vec<String>)> {
@@ -61,11 +61,11 @@ fn stale_poll_completes_immediately_and_current_one_is_held() {
     centre.publish("a", "one");
     // A missing config equals an empty md5. A stale md5 differs, as does an empty one for an
     // existing config.
-    let wants = || vec![item("a", "stale"), item("b", ""), item("c", "old"), item("a", "")];
+    let items = || vec![item("a", "stale"), item("b", ""), item("c", "old"), item("a", "")];
     let all = ["a", "c", "a"].map(str::to_owned).to_vec();
-    assert_eq!(poll(&mut centre, 1, poll_of(wants())), [(1, all)]);
-    let hasty = Poll { hold_ms: None, ..poll_of(vec![item("a", MD5_OF_ONE)]) };
-    assert_eq!(poll(&mut centre, 2, hasty), [(2, vec![])]);
+    assert_eq!(poll(&mut centre, 1, poll_of(items())), [(1, all)]);
+    let no_hold = Poll { hold_ms: None, ..poll_of(vec![item("a", MD5_OF_ONE)]) };
+    assert_eq!(poll(&mut centre, 2, no_hold), [(2, vec![])]);
     let current = poll_of(vec![item("a", MD5_OF_ONE), item("b", "")]);
     assert_eq!(poll(&mut centre, 3, current), []);
     assert_eq!(centre.bench.home.listeners.polls.len(), 1);
@@ -83,7 +83,7 @@ fn change_completes_poll_once_with_only_that_config() {
     assert_eq!(completed(&centre.publish("b", "two")), []);
     assert!(centre.bench.home.listeners.polls.is_empty());
     let polls = &centre.bench.home.listeners.polls;
-    assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.waits.is_empty());
+    assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.links.is_empty());
     // A removal is a change, too.
     centre.publish("a", "one");
     assert_eq!(poll(&mut centre, 3, poll_of(vec![item("a", MD5_OF_ONE)])), []);
@@ -104,10 +104,10 @@ fn change_the_client_already_has_does_not_complete_poll() {
 
 #[test]
 fn poll_times_out_half_a_second_before_the_client() {
-    for (said, held) in [(30_000, 29_500), (1, 10_000), (-7, 10_000), (10_500, 10_000)] {
-        assert_eq!(hold_ms(said, Switches::default()), held, "{said}");
+    for (client_ms, held) in [(30_000, 29_500), (1, 10_000), (-7, 10_000), (10_500, 10_000)] {
+        assert_eq!(hold_ms(client_ms, PollSwitches::default()), held, "{client_ms}");
     }
-    let most = [i64::MIN, i64::MAX].map(|said| hold_ms(said, Switches::default()));
+    let most = [i64::MIN, i64::MAX].map(|client_ms| hold_ms(client_ms, PollSwitches::default()));
     assert_eq!(most, [10_000, POLL_MS_MAX]);
     let mut centre = fixture();
     assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", "")])), []);
@@ -148,7 +148,7 @@ fn poll_compares_with_the_clients_variant() {
     let odd = Poll { tag: Some("a b".into()), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
     let refused = send(&mut centre, 4, ConfigCall::Poll(Box::new(odd)));
     assert!(
-        matches!(&refused[..], [Effect::ApiReply { answer: CallResult::Rejected(refused), .. }]
+        matches!(&refused[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
         if refused.reason == ErrorKind::Invalid)
     );
 }
@@ -156,15 +156,15 @@ fn poll_compares_with_the_clients_variant() {
 #[test]
 fn many_polls_are_completed_in_slices() {
     let mut centre = fixture();
-    let crowd = 2 * POLLS_PER_TURN_MAX as u32 + 10;
-    for ticket in 0..crowd {
+    let count = 2 * POLLS_PER_TURN_MAX as u32 + 10;
+    for ticket in 0..count {
         poll(&mut centre, ticket, poll_of(vec![item("a", "")]));
     }
     let mut seen = completed(&centre.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
     // Another change during the round, a new poll and a cancelled one: no poll may be missed.
     centre.bench.home.listeners.polls.config_changed(&key("a"));
-    poll(&mut centre, crowd, poll_of(vec![item("a", MD5_OF_ONE)]));
+    poll(&mut centre, count, poll_of(vec![item("a", MD5_OF_ONE)]));
     send(&mut centre, 0, ConfigCall::CancelPoll);
     while centre.bench.home.has_work() {
         let more = completed(&centre.bench.drain());
@@ -173,7 +173,7 @@ fn many_polls_are_completed_in_slices() {
     }
     seen.sort();
     seen.dedup();
-    assert_eq!(seen.len() as u32, crowd - 1);
+    assert_eq!(seen.len() as u32, count - 1);
     assert_eq!(centre.bench.home.listeners.polls.len(), 1, "the newcomer has the news");
 }
 
@@ -181,7 +181,7 @@ fn many_polls_are_completed_in_slices() {
 fn polls_are_bounded() {
     let mut centre = fixture();
     let status = |effects: &[Effect]| match effects {
-        [Effect::ApiReply { answer: CallResult::Rejected(refused), .. }] => refused.reason,
+        [Effect::ApiReply { result: CallResult::Rejected(refused), .. }] => refused.reason,
         other => panic!("{other:?}"),
     };
     for ticket in 0..POLLS_PER_CORE_MAX as u32 {
@@ -214,7 +214,7 @@ fn poll_is_rejected_until_log_is_replayed() {
     let call = ConfigCall::Poll(Box::new(poll_of(vec![item("a", "")])));
     let effects = send(&mut centre, 1, call);
     assert!(
-        matches!(&effects[..], [Effect::ApiReply { answer: CallResult::Rejected(refused), .. }]
+        matches!(&effects[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
         if refused.reason == ErrorKind::Busy)
     );
 }
@@ -222,21 +222,21 @@ fn poll_is_rejected_until_log_is_replayed() {
 #[test]
 fn probe_is_parsed_or_rejected_as_in_nacos() {
     let rules = ConfigSettings::default();
-    let given =
+    let items =
         parse_items("a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}c\u{2}g\u{2}\u{2} \u{1}", &rules);
-    let given = given.unwrap();
-    let shown: Vec<_> = given
+    let items = items.unwrap();
+    let summary: Vec<_> = items
         .iter()
         .map(|want| (want.key.name().data_id, want.key.name().namespace, want.with_tenant))
         .collect();
-    assert_eq!(shown, [("a", "public", false), ("b", "dev", true), ("c", "public", false)]);
-    let refused = parse_items("nonsense", &rules).unwrap_err();
+    assert_eq!(summary, [("a", "public", false), ("b", "dev", true), ("c", "public", false)]);
+    let error = parse_items("nonsense", &rules).unwrap_err();
     assert_eq!(
-        (refused.reason, refused.plain, &*refused.text),
+        (error.reason, error.plain, &*error.text),
         (ErrorKind::Invalid, false, "invalid probeModify")
     );
-    let refused = parse_items("a b\u{2}g\u{2}\u{1}", &rules).unwrap_err();
-    assert!(refused.plain && refused.text.starts_with("Param 'dataId' is illegal"));
+    let error = parse_items("a b\u{2}g\u{2}\u{1}", &rules).unwrap_err();
+    assert!(error.plain && error.text.starts_with("Param 'dataId' is illegal"));
 }
 
 #[test]
@@ -246,11 +246,11 @@ fn listener_queries_include_held_polls() {
     poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE), item("b", "")]));
     let conn = centre.client_with(3, "192.0.2.3", &[]);
     centre.listen(conn, "a", "\"\"", MD5_OF_ONE);
-    let found = |centre: &ConfigFixture, of: ListenerFilter| match centre
+    let found = |centre: &ConfigFixture, filter: ListenerFilter| match centre
         .bench
         .home
         .listeners
-        .list_listeners(&centre.bench.home.cx, &of, 0)
+        .list_listeners(&centre.bench.home.cx, &filter, 0)
     {
         CallResult::Listeners { mut found, next: None } => {
             found.sort();

@@ -1,4 +1,4 @@
-//! Runs verification rounds, and sends what has waited for them.
+//! Runs verification rounds, and sends the responses and notifications deferred until then.
 
 use super::{DeferredResponse, Difference, Unverified};
 use crate::config::md5::Md5;
@@ -92,7 +92,7 @@ impl ConfigListeners {
         None
     }
 
-    /// The node stops: no response waits any longer.
+    /// At shutdown, sends all deferred responses.
     pub(crate) fn send_deferred_responses(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         while !self.verifier.responses.is_empty() {
             self.send_deferred_response(cx, turn);
@@ -119,8 +119,8 @@ impl ConfigListeners {
                 cx.env.config_tables.get(key.name()),
                 cx.conns.client_labels(waiter, tag.as_deref()),
             );
-            let seen = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
-            seen.map(|seen| seen.md5) != self.listeners.records()[index].client.md5
+            let served = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
+            served.map(|served| served.md5) != self.listeners.records()[index].client.md5
         });
         let body = response::config::changed(differences.iter().map(|(context, _)| context));
         cx.conns.respond(waiter, body, turn);
@@ -190,7 +190,7 @@ fn move_all(from: &mut BTreeSet<Unverified>, to: &mut BTreeSet<Unverified>) {
     if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
 }
 
-/// The names of a context, as the client spelled them.
+/// An owned copy of a context's names, as the client spelled them.
 fn owned(context: &ListenContext<'_>) -> ListenContext<'static> {
     let copy = |text: &Option<Text<'_>>| text.as_deref().map(|text| text.to_owned().into());
     let ListenContext { group, data_id, tenant, .. } = context;

@@ -60,8 +60,8 @@ fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)])
         md5: md5(copy).into(),
         with_tenant: false,
     };
-    let wants = copies.iter().map(item).collect();
-    let poll = Box::new(Poll { items: wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
+    let items = copies.iter().map(item).collect();
+    let poll = Box::new(Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
     let call = Call::Config(ConfigCall::Poll(poll));
     let effects = node.bench.handle(Message::ApiCall { ticket: 1, call });
     drained(node, effects)
@@ -74,7 +74,7 @@ fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
         false => CallResult::Rejected(CallError::busy("no quorum")),
     };
     let waiter = Waiter::for_verification(node.bench.home.cx.env.home);
-    let effects = node.bench.owner_reply(CoreReply::ApiReply { waiter, answer });
+    let effects = node.bench.owner_reply(CoreReply::ApiReply { waiter, result: answer });
     drained(node, effects)
 }
 
@@ -93,7 +93,7 @@ fn notified(effects: &[Effect]) -> Vec<String> {
 /// The response to a poll, if there is one.
 fn polled(effects: &[Effect]) -> Option<Vec<&str>> {
     effects.iter().find_map(|effect| match effect {
-        Effect::ApiReply { answer: CallResult::Changed(changed), .. } => {
+        Effect::ApiReply { result: CallResult::Changed(changed), .. } => {
             Some(changed.iter().map(|changed| changed.name().data_id).collect())
         }
         _ => None,
@@ -128,12 +128,10 @@ fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
 }
 
 #[test]
-fn a_round_names_its_configs_until_one_is_confirmed() {
+fn round_requests_list_configs_until_confirmed() {
     let named = |effects: &[Effect]| {
-        let [CoreRequest::ReadState { query: question, .. }] = requests(effects)[..] else {
-            panic!()
-        };
-        let StateQuery::SyncConfigs(keys) = &**question else { panic!("{question:?}") };
+        let [CoreRequest::ReadState { query, .. }] = requests(effects)[..] else { panic!() };
+        let StateQuery::SyncConfigs(keys) = &**query else { panic!("{query:?}") };
         keys.as_ref().map(|keys| keys.iter().map(|it| it.name().data_id).collect::<String>())
     };
     let (mut node, conn) = node();
@@ -179,7 +177,7 @@ fn notifications_are_withheld_until_the_quorum_returns() {
 }
 
 #[test]
-fn a_gray_release_that_may_have_ended_is_not_offered() {
+fn unverified_gray_variant_is_not_notified() {
     let (mut node, conn) = node();
     node.publish_with("a", "gray", r#""betaIps":"192.0.2.2""#);
     listen(&mut node, conn, &[("a", "v1")]);

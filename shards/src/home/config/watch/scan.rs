@@ -1,6 +1,6 @@
 //! Starts, continues and completes scans.
 
-use crate::auth::Kind;
+use crate::auth::ResourceKind;
 use crate::auth::resource::for_config;
 use crate::config::class::ConfigClass;
 use crate::home::config::ConfigListeners;
@@ -10,8 +10,8 @@ use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::env::Env;
-use crate::home::fuzzy::delivery::{Fuzzy, FuzzyTiming};
-use crate::home::fuzzy::{Configs, FuzzyModule, FuzzyWatches, fuzzy_mut};
+use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming};
+use crate::home::fuzzy::{Configs, FuzzyModule, FuzzyWatches, watches_mut};
 use crate::home::turn::Turn;
 use crate::key::{ConfigKey, ConnKey, SLOTS};
 use crate::limits::FUZZY_PATTERNS_PER_CORE_MAX;
@@ -28,9 +28,9 @@ use std::collections::BTreeSet;
 
 impl FuzzyModule for Configs {
     type Name = ConfigKey;
-    const KIND: Kind = Kind::Config;
+    const KIND: ResourceKind = ResourceKind::Config;
 
-    fn pace(settings: &Settings) -> FuzzyTiming {
+    fn timing(settings: &Settings) -> FuzzyTiming {
         FuzzyTiming {
             batch: settings.config.fuzzy_batch,
             first_ms: 0,
@@ -43,7 +43,7 @@ impl FuzzyModule for Configs {
         }
     }
 
-    fn watches(links: &mut Links) -> &mut Option<Box<Fuzzy<ConfigKey>>> {
+    fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<ConfigKey>>> {
         &mut links.config_fuzzy
     }
 
@@ -51,7 +51,7 @@ impl FuzzyModule for Configs {
         Timer::ConfigFuzzy(slot)
     }
 
-    /// No other core has state of the watch.
+    /// No other core holds state for the watch.
     fn ended(_: &mut Context, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
 
     fn discloses(cx: &mut Context, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
@@ -59,7 +59,7 @@ impl FuzzyModule for Configs {
             return true;
         }
         let is_visible = cx.conns.is_visible(&cx.env, slot, key);
-        let Some(fuzzy) = fuzzy_mut::<Self>(&mut cx.conns, slot) else { return false };
+        let Some(fuzzy) = watches_mut::<Self>(&mut cx.conns, slot) else { return false };
         if change == NameChange::Deleted {
             return fuzzy.disclosed.remove(key);
         }
@@ -77,7 +77,7 @@ impl FuzzyModule for Configs {
 }
 
 impl Scans {
-    pub(crate) fn config_fuzzy(
+    pub(crate) fn handle_fuzzy_op(
         &mut self,
         cx: &mut Context,
         waiter: Waiter,
@@ -103,7 +103,14 @@ impl Scans {
         }
         watches.watch(cx, waiter.conn, &watch.pattern)?;
         let found = BTreeSet::new();
-        self.scans.push_back(Scan { waiter, watch, pattern, is_resync, next_slot: 0, found });
+        self.queue.push_back(Scan {
+            waiter,
+            watch,
+            pattern,
+            is_resync,
+            next_slot: 0,
+            matches: found,
+        });
         Ok(None)
     }
 
@@ -116,7 +123,7 @@ impl Scans {
         namespace: &str,
     ) -> bool {
         let scanned =
-            self.scans.iter().map(|scan| (&*scan.watch.pattern, scan.pattern.namespace()));
+            self.queue.iter().map(|scan| (&*scan.watch.pattern, scan.pattern.namespace()));
         let new = scanned.chain([(text, namespace)]);
         let new: BTreeSet<_> = new.filter(|(text, _)| !watches.patterns().has(text)).collect();
         let all = watches.patterns().namespaces().chain(new.iter().map(|(_, other)| *other));
@@ -127,8 +134,8 @@ impl Scans {
 
     /// A config appeared: adds it to running scans, which may have passed its slot.
     pub(crate) fn add_to_scans(&mut self, key: &ConfigKey) {
-        for scan in self.scans.iter_mut().filter(|scan| scan.pattern.matches(key)) {
-            scan.found.insert(key.clone());
+        for scan in self.queue.iter_mut().filter(|scan| scan.pattern.matches(key)) {
+            scan.matches.insert(key.clone());
         }
     }
 
@@ -145,8 +152,8 @@ impl Scans {
         let mut is_resync = false;
         let is_match =
             |scan: &Scan| scan.waiter.conn == waiter.conn && *scan.watch.pattern == *pattern;
-        while let Some(at) = self.scans.iter().position(is_match) {
-            let scan = self.scans.remove(at).expect("found above");
+        while let Some(at) = self.queue.iter().position(is_match) {
+            let scan = self.queue.remove(at).expect("found above");
             is_resync |= scan.watch.initializing;
             cx.conns.respond(scan.waiter, response::config::fuzzy(), turn);
         }
@@ -161,7 +168,7 @@ impl Scans {
         listeners: &mut ConfigListeners,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        let Some(mut scan) = self.scans.pop_front() else { return Ok(()) };
+        let Some(mut scan) = self.queue.pop_front() else { return Ok(()) };
         if cx.conns.get(scan.waiter.conn).is_none() {
             return Ok(());
         }
@@ -169,21 +176,21 @@ impl Scans {
         let slot = scan.waiter.conn.slot;
         scan.step(&cx.env.config_tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
         if scan.next_slot < SLOTS {
-            self.scans.push_back(scan);
+            self.queue.push_back(scan);
             return Ok(());
         }
-        let Scan { waiter, watch, pattern, is_resync, mut found, .. } = scan;
+        let Scan { waiter, watch, pattern, is_resync, matches: mut found, .. } = scan;
         // Also drops configs that vanished during the scan: their own message may have been sent
         // before.
         found.retain(|key| {
             exists(&cx.env.config_tables, key)
                 && Configs::discloses(cx, slot, key, NameChange::Added)
         });
-        let is_over = found.len() > max;
+        let is_truncated = found.len() > max;
         while found.len() > max {
             found.pop_last();
         }
-        let body = if is_over {
+        let body = if is_truncated {
             cx.env.counters.configs.matches_over += 1;
             limit_error(Code::FuzzyWatchMatchOverLimit)
                 .body(nacre_proto::request::Kind::ConfigFuzzyWatch)
@@ -194,7 +201,7 @@ impl Scans {
         let is_new = |key: &&ConfigKey| is_resync || !known.contains(*key);
         let added = found.iter().filter(is_new).map(|key| (key.clone(), NameChange::Added));
         let mut differences: Vec<_> = added.collect();
-        if !is_over {
+        if !is_truncated {
             // A hidden config is reported like a missing one.
             let is_deleted = |key: &ConfigKey| {
                 !exists(&cx.env.config_tables, key) || !cx.conns.is_visible(&cx.env, slot, key)
@@ -218,7 +225,7 @@ impl Scans {
         watches.watched(cx, waiter.conn, &watch, differences, turn)
     }
 
-    /// The client may know configs that this node has yet to receive.
+    /// Defers deletions, because the client may have configs that this node has yet to receive.
     fn withhold_deletions(
         &mut self,
         cx: &mut Context,
@@ -227,7 +234,7 @@ impl Scans {
         pattern: &Pattern,
         names: Vec<ConfigKey>,
     ) {
-        let Some(fuzzy) = fuzzy_mut::<Configs>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
         cx.env.counters.configs.unverified_over += u64::from(!fits);
         listeners.verify_later(cx, Unverified::Watches(slot), names);
@@ -248,7 +255,8 @@ impl Connections {
 }
 
 impl FuzzyWatches<Configs> {
-    /// A round has confirmed that the configs that this node lacks are deleted.
+    /// Sends the deferred deletions, after a round has confirmed that the missing configs are
+    /// deleted.
     pub(crate) fn release_deletions(
         &mut self,
         cx: &mut Context,
@@ -256,10 +264,10 @@ impl FuzzyWatches<Configs> {
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
         let tables = cx.env.config_tables.clone();
-        let Some(fuzzy) = fuzzy_mut::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
+        let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
         fuzzy.release_deletions(|key| exists(&tables, key), turn.run_time_ms);
         self.close_on_overflow(cx, slot)?;
-        self.resume_fuzzy(cx, slot);
+        self.resume(cx, slot);
         Ok(())
     }
 }

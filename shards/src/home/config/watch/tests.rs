@@ -26,26 +26,26 @@ fn watch(pattern: &str, known: &str, initializing: bool) -> String {
     )
 }
 
-fn watched(centre: &mut ConfigFixture, conn: ConnKey, json: &str) -> (Value, Vec<Value>) {
+fn watch_and_ack(centre: &mut ConfigFixture, conn: ConnKey, json: &str) -> (Value, Vec<Value>) {
     let mut effects = centre.call(conn, Kind::ConfigFuzzyWatch, json);
     effects.extend(settle(centre));
-    let mut told = Vec::new();
+    let mut received = Vec::new();
     let mut round = pushes(&effects);
     while !round.is_empty() {
         for push in round.drain(..) {
             centre.bench.ack(push.0, id(&push), true);
-            told.push(push.2);
+            received.push(push.2);
         }
         let next = centre.bench.pass(32);
         round = pushes(&next);
     }
-    (one_reply(&effects), told)
+    (one_reply(&effects), received)
 }
 
 /// For each message: its kind, batch number, number of batches, and how many names were added and
 /// deleted.
-fn summary(told: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
-    let of = |sync: &Value| {
+fn summary(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
+    let summarize = |sync: &Value| {
         let mut counts = BTreeMap::new();
         for context in sync["contexts"].as_array().into_iter().flatten() {
             *counts.entry(context["changedType"].as_str().unwrap().to_owned()).or_insert(0) += 1;
@@ -56,7 +56,7 @@ fn summary(told: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
         let (current, total) = (number("currentBatch"), number("totalBatch"));
         (kind, current, total, count("ADD_CONFIG"), count("DELETE_CONFIG"))
     };
-    told.iter().map(of).collect()
+    received.iter().map(summarize).collect()
 }
 
 /// `config.md` 19: 45 configs take three batches and the final message.
@@ -68,19 +68,19 @@ fn initial_watch_receives_all_names_in_batches() {
     }
     centre.publish("other", "1");
     let conn = centre.client(1);
-    let (answer, told) = watched(&mut centre, conn, &watch("public>>g>>w*", "", true));
-    assert_eq!(answer["resultCode"], 200);
+    let (response, received) = watch_and_ack(&mut centre, conn, &watch("public>>g>>w*", "", true));
+    assert_eq!(response["resultCode"], 200);
     let init = |current, names| ("INIT_NOTIFY".to_owned(), current, 3, names, 0);
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
-    assert_eq!(summary(&told), [init(1, 20), init(2, 20), init(3, 5), finish]);
+    assert_eq!(summary(&received), [init(1, 20), init(2, 20), init(3, 5), finish]);
 }
 
 #[test]
 fn created_and_deleted_names_are_pushed() {
     let mut centre = fixture();
     let conn = centre.client(1);
-    let (_, told) = watched(&mut centre, conn, &watch(">>g>>w*", "", true));
-    assert_eq!(summary(&told), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
+    let (_, received) = watch_and_ack(&mut centre, conn, &watch(">>g>>w*", "", true));
+    assert_eq!(summary(&received), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
     let change = |effects: &[Effect]| {
         let pushes = pushes(effects);
         let text = |push: &(ConnKey, &str, Value)| {
@@ -105,12 +105,12 @@ fn reconnecting_client_receives_only_the_difference() {
     centre.publish("w2", "1");
     let conn = centre.client(1);
     let known = r#""w2+g+public","w3+g+public","x9+g+public""#;
-    let (_, told) = watched(&mut centre, conn, &watch("public>>g>>w*", known, false));
-    assert_eq!(summary(&told), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
+    let (_, received) = watch_and_ack(&mut centre, conn, &watch("public>>g>>w*", known, false));
+    assert_eq!(summary(&received), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
     let conn = centre.client(2);
     let known = r#""w1+g+public","w2+g+public""#;
-    let (_, told) = watched(&mut centre, conn, &watch("public>>g>>w*", known, false));
-    assert_eq!(summary(&told), []);
+    let (_, received) = watch_and_ack(&mut centre, conn, &watch("public>>g>>w*", known, false));
+    assert_eq!(summary(&received), []);
 }
 
 #[test]
@@ -125,15 +125,15 @@ fn exceeded_limits_return_error_codes_and_keep_the_watch() {
     let conn = centre.client(1);
     // Deletions are not sent: beyond the limit, a name that was not sent may still exist.
     let json = watch("public>>g>>w*", r#""w77+g+public""#, true);
-    let (answer, told) = watched(&mut centre, conn, &json);
-    assert_eq!((&answer["errorCode"], &answer["resultCode"]), (&50_311.into(), &500.into()));
+    let (response, received) = watch_and_ack(&mut centre, conn, &json);
+    assert_eq!((&response["errorCode"], &response["resultCode"]), (&50_311.into(), &500.into()));
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
-    assert_eq!(summary(&told), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
+    assert_eq!(summary(&received), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
     assert_eq!(pushes(&centre.publish("w9", "1")).len(), 1, "the watch stays");
-    watched(&mut centre, conn, &watch("public>>g>>x*", "", true));
+    watch_and_ack(&mut centre, conn, &watch("public>>g>>x*", "", true));
     let refused = centre.request(conn, Kind::ConfigFuzzyWatch, &watch("public>>g>>y*", "", true));
     assert_eq!(refused["errorCode"], 50_310);
-    let again = watched(&mut centre, conn, &watch("public>>g>>x*", "", true));
+    let again = watch_and_ack(&mut centre, conn, &watch("public>>g>>x*", "", true));
     assert_eq!(again.0["resultCode"], 200, "a known pattern is none too many");
 }
 
@@ -141,7 +141,7 @@ fn exceeded_limits_return_error_codes_and_keep_the_watch() {
 fn cancelled_watch_receives_no_pushes() {
     let mut centre = fixture();
     let conn = centre.client(1);
-    watched(&mut centre, conn, &watch("public>>g>>*", "", true));
+    watch_and_ack(&mut centre, conn, &watch("public>>g>>*", "", true));
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
     assert_eq!(centre.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
     assert_eq!(pushes(&centre.publish("w1", "1")), []);

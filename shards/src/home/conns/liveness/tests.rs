@@ -47,8 +47,8 @@ fn idle_client_is_probed_and_then_ejected() {
 
 #[test]
 fn ack_or_other_activity_prevents_ejection() {
-    type Sign = fn(&mut Fixture, crate::key::ConnKey, u64) -> Vec<Effect>;
-    let signs: [Sign; 3] = [
+    type Activity = fn(&mut Fixture, crate::key::ConnKey, u64) -> Vec<Effect>;
+    let signs: [Activity; 3] = [
         |bench, conn, id| bench.ack(conn, id, true),
         |bench, conn, _| bench.ack(conn, 12_345, false),
         |bench, conn, _| bench.call(conn, 1, Request::HealthCheck),
@@ -157,8 +157,8 @@ fn shutdown_redirects_are_bounded_per_turn() {
         bench.client(slot);
     }
     bench.handle(Message::Stopping);
-    let told = bench.turn(|home, turn| home.drain(4, turn));
-    assert_eq!((told.len(), bench.home.has_work()), (4, true));
+    let effects = bench.turn(|home, turn| home.drain(4, turn));
+    assert_eq!((effects.len(), bench.home.has_work()), (4, true));
 }
 
 #[test]
@@ -168,14 +168,14 @@ fn detection_requests_are_bounded_per_turn() {
         bench.client(slot);
     }
     bench.now_ms += 20_500;
-    let (mut asked, mut turns) = (0, 0);
+    let (mut sent, mut turns) = (0, 0);
     while bench.home.is_late(bench.now_ms) {
         let effects = bench.turn(|home, turn| home.tick(turn));
         assert!(effects.len() <= TIMER_EFFECTS_MAX, "{}", effects.len());
-        asked += pushes(&effects).len();
+        sent += pushes(&effects).len();
         turns += 1;
     }
-    assert_eq!(asked, 500, "each of them, once");
+    assert_eq!(sent, 500, "each of them, once");
     assert!(turns >= 500 / TIMER_EFFECTS_MAX, "{turns}");
     assert_eq!(bench.home.cx.env.counters.detections, 500);
 }
@@ -207,9 +207,9 @@ fn lock_clients_are_not_rebalanced_but_leave_an_impaired_node() {
 fn a_client_may_ignore_an_optional_redirect() {
     let mut bench = Fixture::new(Settings { has_peers: true, ..Settings::default() });
     let conn = bench.client(1);
-    let mut reset = |which| {
+    let mut reset = |scope| {
         bench.turn(|home, turn| {
-            home.cx.conns.reset(&mut home.cx.env, &Reset { clients: which, to: None }, turn)
+            home.cx.conns.reset(&mut home.cx.env, &Reset { clients: scope, to: None }, turn)
         })
     };
     assert_eq!(pushes(&reset(ResetScope::Subscribers)).len(), 0, "it has no subscription");

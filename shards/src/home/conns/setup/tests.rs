@@ -7,16 +7,16 @@ use crate::settings::Settings;
 use nacre_proto::request::Request;
 
 #[test]
-fn setup_is_acknowledged_only_to_those_that_sent_abilities() {
+fn setup_is_acknowledged_only_if_it_has_abilities() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect(1);
     let effects = bench.set_up(conn, "naming", true);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "SetupAckRequest");
     let text = text(body);
-    let there = r#""supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":true"#;
-    let not_there = r#""mcp":false,"agent":false,"agentCardV1":false"#;
-    let abilities = format!(r#""abilityTable":{{{there},{not_there}}}"#);
+    let enabled = r#""supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":true"#;
+    let disabled = r#""mcp":false,"agent":false,"agentCardV1":false"#;
+    let abilities = format!(r#""abilityTable":{{{enabled},{disabled}}}"#);
     assert!(text.contains(&abilities), "{text}");
     assert!(!text.contains("requestId"), "{text}");
     assert_eq!(bench.set_up(conn, "naming", true).len(), 1, "a second setup is acknowledged, too");

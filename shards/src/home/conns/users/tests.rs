@@ -3,14 +3,14 @@ use crate::durable::command::Command;
 use crate::durable::identity::change::IdentityChange;
 use crate::home::config::fixture::{ConfigFixture, id, pushes};
 use crate::home::fixture::{requests, service};
-use crate::home::push::fan_out::{LISTED_MIN, push_withheld};
+use crate::home::push::fan_out::{WITHHELD_LIST_MIN, push_withheld};
 use crate::key::ConnKey;
 use crate::message::effect::Effect;
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Kind as RequestKind;
 
-const ROW: &str = "public:*:*";
+const RESOURCE: &str = "public:*:*";
 
 /// With the user `bob`, who may read `public`, and `eve`, who has no permissions.
 fn fixture() -> ConfigFixture {
@@ -34,13 +34,13 @@ fn md5(content: &str) -> String {
 }
 
 /// Adds or removes the readers' permission.
-fn set_permission(centre: &mut ConfigFixture, may: bool) -> Vec<Effect> {
-    let (role, resource, rights) = ("reader", ROW, PermissionAction::Read);
+fn set_permission(centre: &mut ConfigFixture, is_granted: bool) -> Vec<Effect> {
+    let (role, resource, action) = ("reader", RESOURCE, PermissionAction::Read);
     change(
         centre,
-        match may {
-            true => IdentityChange::AddPermission { role, resource, action: rights },
-            false => IdentityChange::RemovePermission { role, resource, rights },
+        match is_granted {
+            true => IdentityChange::AddPermission { role, resource, action },
+            false => IdentityChange::RemovePermission { role, resource, action },
         },
     )
 }
@@ -69,9 +69,9 @@ fn notifications_are_withheld_until_permission_returns() {
     let mut centre = fixture();
     centre.publish("d", "one");
     let conn = listener(&mut centre, 1, "bob");
-    let told = centre.publish("d", "two");
-    assert_eq!(pushes(&told).len(), 1);
-    acknowledge(&mut centre, &told);
+    let effects = centre.publish("d", "two");
+    assert_eq!(pushes(&effects).len(), 1);
+    acknowledge(&mut centre, &effects);
 
     assert_eq!(pushes(&set_permission(&mut centre, false)), []);
     assert_eq!(pushes(&centre.publish("d", "three")), []);
@@ -81,9 +81,9 @@ fn notifications_are_withheld_until_permission_returns() {
     assert_eq!(pushes(&change(&mut centre, IdentityChange::DeleteUser { name: "eve" })), []);
     assert_eq!(pushes(&centre.bench.pass(15_000)), [], "no retry without a change of permissions");
 
-    let told = set_permission(&mut centre, true);
-    assert_eq!(pushes(&told).iter().map(|push| push.0).collect::<Vec<_>>(), [conn]);
-    acknowledge(&mut centre, &told);
+    let effects = set_permission(&mut centre, true);
+    assert_eq!(pushes(&effects).iter().map(|push| push.0).collect::<Vec<_>>(), [conn]);
+    acknowledge(&mut centre, &effects);
     assert_eq!(pushes(&set_permission(&mut centre, true)), [], "pushed only once");
 }
 
@@ -134,10 +134,10 @@ fn subscriber_gets_latest_state_when_permission_returns() {
         assert_eq!(pushes(&centre.bench.drain()), []);
     }
     assert_eq!(pushes(&centre.bench.pass(15_000)), []);
-    let told = set_permission(&mut centre, true);
-    let told = crate::home::fixture::pushes(&told);
+    let pushed = set_permission(&mut centre, true);
+    let pushed = crate::home::fixture::pushes(&pushed);
     assert_eq!(
-        told.iter().map(|(_, to, revision)| (*to, *revision)).collect::<Vec<_>>(),
+        pushed.iter().map(|(_, to, revision)| (*to, *revision)).collect::<Vec<_>>(),
         [(conn, 4)]
     );
 }
@@ -179,8 +179,8 @@ fn forbidden_fuzzy_watches_end_in_both_modules() {
     let naming = centre.bench.client(2);
     authenticate(&mut centre, naming, "eve");
     let watch = r#"{"groupKeyPattern":"public>>*>>*","watchType":"WATCH","initializing":true}"#;
-    let asked = centre.call(naming, RequestKind::NamingFuzzyWatch, watch);
-    let [CoreRequest::Watch { waiter, watch }] = requests(&asked)[..] else { panic!("{asked:?}") };
+    let sent = centre.call(naming, RequestKind::NamingFuzzyWatch, watch);
+    let [CoreRequest::Watch { waiter, watch }] = requests(&sent)[..] else { panic!("{sent:?}") };
     let body = crate::response::naming::health();
     let (waiter, watch, differences) = (*waiter, watch.clone(), Vec::new());
     centre.bench.owner_reply(CoreReply::Watched { waiter, watch, body, differences });
@@ -194,7 +194,7 @@ fn withheld_list_is_bounded() {
     let mut listed = Vec::new();
     for round in 0..10_000 {
         push_withheld(&mut listed, round % 3, 3, |index| *index != 2);
-        assert!(listed.len() <= LISTED_MIN);
+        assert!(listed.len() <= WITHHELD_LIST_MIN);
     }
     assert!(listed.contains(&0) && listed.contains(&1));
 }

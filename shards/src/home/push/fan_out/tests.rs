@@ -38,7 +38,7 @@ fn changes_coalesce_until_the_ack() {
 }
 
 #[test]
-fn a_late_ack_holds_a_change_back_for_500_ms_at_most() {
+fn late_ack_delays_change_by_at_most_500_ms() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
@@ -56,7 +56,7 @@ fn a_late_ack_holds_a_change_back_for_500_ms_at_most() {
 }
 
 #[test]
-fn no_ack_is_a_failure_after_5_s_and_repeated_after_1_s_for_ever() {
+fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
@@ -70,7 +70,7 @@ fn no_ack_is_a_failure_after_5_s_and_repeated_after_1_s_for_ever() {
 }
 
 #[test]
-fn a_negative_ack_is_repeated_with_the_latest_state() {
+fn negative_ack_triggers_retry_with_latest_state() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
@@ -85,7 +85,7 @@ fn a_negative_ack_is_repeated_with_the_latest_state() {
 }
 
 #[test]
-fn the_configured_delay_holds_everything_back_and_ignores_acks() {
+fn configured_delay_applies_to_all_pushes_and_ignores_acks() {
     let settings = Settings { push_delay_ms: Some(500), ..Settings::default() };
     let mut bench = Fixture::new(settings);
     let conn = bench.client(1);
@@ -216,7 +216,7 @@ fn the_ack_timeout_starts_when_the_push_is_written() {
 }
 
 #[test]
-fn fan_out_is_bounded_per_turn_and_takes_services_in_turn() {
+fn fan_out_is_bounded_per_turn_and_round_robin() {
     let mut bench = Fixture::new(Settings::default());
     let many = 3 * FAN_SLICE as u32;
     for slot in 0..many {
@@ -246,24 +246,24 @@ fn churn_during_fan_out_skips_no_subscriber() {
     let conns: Vec<_> = (0..100).map(|slot| bench.subscriber(slot, &service(0))).collect();
     bench.changed(&service(0), 2);
     let mut last = vec![1u64; 100];
-    let mut note = |effects: &[crate::message::effect::Effect]| {
+    let mut record = |effects: &[crate::message::effect::Effect]| {
         for (_, conn, revision) in pushes(effects) {
             assert!(revision > last[conn.slot as usize]);
             last[conn.slot as usize] = revision;
         }
     };
-    note(&bench.turn(|home, turn| home.drain(30, turn)));
+    record(&bench.turn(|home, turn| home.drain(30, turn)));
     for slot in [0, 99, 50, 71, 70, 69, 1, 98] {
         bench.handle(Message::Disconnected { conn: conns[slot] });
     }
     bench.changed(&service(0), 3);
-    note(&bench.turn(|home, turn| home.drain(30, turn)));
+    record(&bench.turn(|home, turn| home.drain(30, turn)));
     while bench.home.has_work() {
-        note(&bench.turn(|home, turn| home.drain(30, turn)));
+        record(&bench.turn(|home, turn| home.drain(30, turn)));
     }
-    note(&bench.pass(600));
-    let gone = [0, 99, 50, 71, 70, 69, 1, 98];
-    for (slot, last) in last.iter().enumerate().filter(|(slot, _)| !gone.contains(slot)) {
+    record(&bench.pass(600));
+    let closed = [0, 99, 50, 71, 70, 69, 1, 98];
+    for (slot, last) in last.iter().enumerate().filter(|(slot, _)| !closed.contains(slot)) {
         assert_eq!(*last, 3, "slot {slot}");
     }
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 const NONE: [u64; 0] = [];
 
-fn centre() -> ConfigFixture {
+fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings { idle_ms: u32::MAX, ..Settings::default() })
 }
 
@@ -33,7 +33,7 @@ fn query(centre: &mut ConfigFixture, conn: ConnKey) {
 /// is in the form that each client used.
 #[test]
 fn notification_echoes_each_listeners_tenant_form() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let named = listener(&mut centre, 1);
     let blank = centre.client(2);
     centre.listen(blank, "a", r#""""#, "");
@@ -54,7 +54,7 @@ fn notification_echoes_each_listeners_tenant_form() {
 
 #[test]
 fn metadata_only_change_sends_no_notification() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"));
     centre.bench.ack(conn, first[0], true);
@@ -65,7 +65,7 @@ fn metadata_only_change_sends_no_notification() {
 /// `config.md` 6: 3 s for the ack, then 2 s, 4 s, 6 s, …
 #[test]
 fn unacknowledged_notification_is_retried_with_backoff() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let mut last = ids(&centre.publish("a", "1"))[0];
     for pause_ms in [2_000, 4_000, 6_000] {
@@ -86,7 +86,7 @@ fn unacknowledged_notification_is_retried_with_backoff() {
 
 #[test]
 fn an_ignored_notification_is_repeated_up_to_the_limit() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     for round in 1..=2 {
         // A burst of changes does not count against the limit.
@@ -110,7 +110,7 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
 fn a_query_or_listen_before_or_after_the_ack_prevents_the_repetition() {
     let listen = |centre: &mut ConfigFixture, conn| _ = centre.listen(conn, "a", "null", "");
     for follow_up in [query as fn(&mut ConfigFixture, ConnKey), listen] {
-        let mut centre = centre();
+        let mut centre = fixture();
         let conn = listener(&mut centre, 1);
         let first = ids(&centre.publish("a", "1"))[0];
         follow_up(&mut centre, conn);
@@ -126,7 +126,7 @@ fn a_query_or_listen_before_or_after_the_ack_prevents_the_repetition() {
 
 #[test]
 fn a_listen_for_another_config_does_not_prevent_the_repetition() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
     centre.bench.ack(conn, first, true);
@@ -135,8 +135,8 @@ fn a_listen_for_another_config_does_not_prevent_the_repetition() {
 }
 
 #[test]
-fn a_negative_ack_is_a_failure_at_once() {
-    let mut centre = centre();
+fn negative_ack_fails_notification_immediately() {
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
     centre.bench.ack(conn, first, false);
@@ -162,7 +162,7 @@ fn connection_is_closed_after_retries_are_exhausted() {
 /// The client may have queried before the second change.
 #[test]
 fn second_change_is_notified_after_the_ack() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
     assert_eq!(ids(&centre.publish("a", "2")), NONE);
@@ -180,12 +180,12 @@ fn second_change_is_notified_after_the_ack() {
 }
 
 #[test]
-fn old_and_foreign_acks_change_nothing() {
-    let mut centre = centre();
+fn stale_and_foreign_acks_are_ignored() {
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let other = listener(&mut centre, 2);
-    let told = pushes(&centre.publish("a", "1"));
-    let own = told.iter().find(|push| push.0 == conn).unwrap();
+    let pushed = pushes(&centre.publish("a", "1"));
+    let own = pushed.iter().find(|push| push.0 == conn).unwrap();
     centre.bench.ack(other, id(own), true);
     centre.bench.ack(conn, id(own) + (1 << 30), true);
     centre.bench.ack(conn, u64::MAX, true);
@@ -194,7 +194,7 @@ fn old_and_foreign_acks_change_nothing() {
 
 #[test]
 fn congested_client_is_notified_when_it_recovers() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     centre.bench.handle(Message::Congested { conn, congested: true });
     assert_eq!(ids(&centre.publish("a", "1")), NONE);
@@ -205,7 +205,7 @@ fn congested_client_is_notified_when_it_recovers() {
 
 #[test]
 fn sliced_fan_out_reaches_every_listener() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let conns: Vec<_> = (0..300).map(|slot| listener(&mut centre, slot)).collect();
     let changes = {
         let command = crate::durable::command::Command::DeleteNamespace { id: "none" };
@@ -217,14 +217,14 @@ fn sliced_fan_out_reaches_every_listener() {
         centre.bench.home.listeners.notifications().topics().iter().next().unwrap().1.key.clone();
     let change = crate::durable::state::ConfigChange { key, notifies: true, presence: None };
     centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
-    let mut told = Vec::new();
+    let mut notified = Vec::new();
     let slice = |centre: &mut ConfigFixture| centre.bench.turn(|home, turn| home.drain(10, turn));
     for turn in 0..100 {
         let effects = slice(&mut centre);
         assert!(pushes(&effects).len() <= 10);
         for push in pushes(&effects) {
             centre.bench.ack(push.0, id(&push), true);
-            told.push(push.0);
+            notified.push(push.0);
         }
         if turn == 5 {
             // In the middle of the round some connections close and a new one listens.
@@ -234,18 +234,18 @@ fn sliced_fan_out_reaches_every_listener() {
             listener(&mut centre, 1_000);
         }
     }
-    told.sort_by_key(|conn| conn.slot);
-    told.dedup();
+    notified.sort_by_key(|conn| conn.slot);
+    notified.dedup();
     let left = conns.iter().enumerate().filter(|(at, _)| !(40..60).contains(at));
-    assert!(left.clone().all(|(_, conn)| told.contains(conn)));
+    assert!(left.clone().all(|(_, conn)| notified.contains(conn)));
     // Under constant changes every listener is still notified.
-    let mut told = std::collections::BTreeSet::new();
+    let mut notified = std::collections::BTreeSet::new();
     for _ in 0..200 {
         centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
         for push in pushes(&slice(&mut centre)) {
             centre.bench.ack(push.0, id(&push), true);
-            told.insert(push.0.slot);
+            notified.insert(push.0.slot);
         }
     }
-    assert!(left.into_iter().all(|(_, conn)| told.contains(&conn.slot)));
+    assert!(left.into_iter().all(|(_, conn)| notified.contains(&conn.slot)));
 }

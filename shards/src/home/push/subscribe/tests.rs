@@ -53,7 +53,7 @@ fn an_early_change_is_pushed_immediately_and_repeated_only_for_sdks_that_may_los
 }
 
 #[test]
-fn a_second_subscription_replaces_the_first_and_is_owed_no_push() {
+fn resubscribe_replaces_filter_without_a_push() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
     bench.call(conn, 9, subscribe(&service(0), true, "east"));
@@ -206,7 +206,7 @@ fn query_response_suppresses_only_older_pushes() {
 /// The query makes the pending first push unnecessary, and the second subscription's response
 /// contains the change. The push that repeats this response must still be sent.
 #[test]
-fn a_query_between_two_subscriptions_does_not_cost_the_first_push() {
+fn query_between_subscribes_does_not_suppress_first_push() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);

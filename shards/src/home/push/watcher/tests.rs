@@ -31,24 +31,24 @@ fn first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
 
 /// Ticket and revision of each reply.
 fn replies(effects: &[Effect]) -> Vec<(u32, u64)> {
-    let of = |effect: &Effect| match effect {
-        Effect::ApiReply { ticket, answer: CallResult::View(view) } => {
+    let reply = |effect: &Effect| match effect {
+        Effect::ApiReply { ticket, result: CallResult::View(view) } => {
             Some((*ticket, view.revision))
         }
         _ => None,
     };
-    effects.iter().filter_map(of).collect()
+    effects.iter().filter_map(reply).collect()
 }
 
 fn requests(effects: &[Effect]) -> Vec<&'static str> {
-    let of = |effect: &Effect| match effect {
+    let name = |effect: &Effect| match effect {
         Effect::CoreRequest { core_request: CoreRequest::Subscribe { .. }, .. } => "subscribe",
         Effect::CoreRequest { core_request: CoreRequest::Uninterested { .. }, .. } => {
             "uninterested"
         }
         other => panic!("{other:?}"),
     };
-    effects.iter().map(of).collect()
+    effects.iter().map(name).collect()
 }
 
 #[test]
@@ -59,9 +59,9 @@ fn watcher_receives_only_newer_revisions() {
     assert_eq!(replies(&first_state(&mut bench, 3)), [(1, 3)]);
     assert_eq!(replies(&watch(&mut bench, 3, 0)), [(3, 3)], "known already");
     assert!(watch(&mut bench, 4, 3).is_empty());
-    let mut told = replies(&bench.changed(&service(), 6));
-    told.sort_unstable();
-    assert_eq!(told, [(2, 6), (4, 6)]);
+    let mut completed = replies(&bench.changed(&service(), 6));
+    completed.sort_unstable();
+    assert_eq!(completed, [(2, 6), (4, 6)]);
     assert!(bench.changed(&service(), 7).is_empty(), "nobody waits");
 }
 

@@ -88,7 +88,6 @@ impl Watchers {
 }
 
 impl Watchers {
-    /// Cancels a waiting call.
     pub(crate) fn cancel(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
         if let Some(index) = self.remove(ticket) {
             self.arm_idle(index, wheel, turn);

@@ -99,10 +99,10 @@ fn one_failure_is_unhealthy_three_hide_and_success_restores() {
     let service = ("preserved.health.grpc.service", "shop.Orders");
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
     let checks = fixture.started(8_000);
-    let [Check { id: ticket, to, probe }] = &checks[..] else { panic!("{checks:?}") };
+    let [Check { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
     assert_eq!(to.to_string(), "10.0.0.1:90");
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
-    fixture.owner.on_probe_done(fixture.now, *ticket, ProbeOutcome::Passed);
+    fixture.owner.on_probe_done(fixture.now, *id, ProbeOutcome::Passed);
     assert_eq!(fixture.shown(), shown(&[("1", true), ("2", true)]));
     for (outcome, expected) in [
         (ProbeOutcome::BadStatus, &[("1", false), ("2", true)][..]),
@@ -128,7 +128,7 @@ fn instance_without_health_service_stays_healthy() {
         fixture.complete(ProbeOutcome::NotSent);
         assert_eq!(fixture.shown(), shown(&[("1", true)]));
     }
-    // It was a server with the service before.
+    // The health service disappears after a failed check.
     fixture.complete(ProbeOutcome::BadStatus);
     fixture.complete(ProbeOutcome::Unimplemented);
     assert_eq!(fixture.shown(), shown(&[("1", true)]));
@@ -152,19 +152,19 @@ fn checks_require_opt_in_and_an_allowed_address() {
 #[test]
 fn checks_end_with_the_last_opted_in_client() {
     let mut fixture = Fixture::new();
-    let asking = [host("10.0.0.1", &[GRPC])];
-    fixture.publish(client(1), &asking);
+    let opted_in = [host("10.0.0.1", &[GRPC])];
+    fixture.publish(client(1), &opted_in);
     (0..3).for_each(|_| _ = fixture.complete(ProbeOutcome::Refused));
     assert_eq!(fixture.shown(), []);
     // Its process has started again and connects before the old connection is known to be dead.
-    fixture.publish(client(2), &asking);
+    fixture.publish(client(2), &opted_in);
     assert_eq!(fixture.shown(), shown(&[("1", true)]), "a registration counts");
     fixture.withdraw(client(1));
     fixture.complete(ProbeOutcome::Refused);
     assert_eq!(fixture.shown(), shown(&[("1", false)]), "and begins anew");
     fixture.publish(client(2), &[host("10.0.0.1", &[])]);
     assert_eq!(fixture.started(100_000), [], "it asks no more");
-    fixture.publish(client(2), &asking);
+    fixture.publish(client(2), &opted_in);
     fixture.withdraw(client(2));
     assert_eq!(fixture.started(100_000), []);
     assert!(!fixture.owner.checks().has_clients());

@@ -25,10 +25,10 @@ fn service() -> ServiceKey {
 }
 
 /// A single-core node that knows no peers, and so owns all clients.
-fn node(own: u64) -> OwnerState {
-    let mut owner = OwnerState::new(Core(0), CoreMap { cores: 1 }, own, NamingSettings::default());
+fn node(id: u64) -> OwnerState {
+    let mut owner = OwnerState::new(Core(0), CoreMap { cores: 1 }, id, NamingSettings::default());
     owner.replicate();
-    execute(&mut owner, 0, Request::Members(Members { local: own, nodes: vec![own] }));
+    execute(&mut owner, 0, Request::Members(Members { local: id, nodes: vec![id] }));
     owner
 }
 
@@ -73,7 +73,8 @@ fn changes(owner: &mut OwnerState, at_ms: u64) -> Items {
     assert!(execute(owner, at_ms, Request::Changes).is_none());
     let mut out = Vec::new();
     owner.drain_distro(now(at_ms), &mut out);
-    let Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { answer, .. }, .. }) = out.pop()
+    let Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { result: answer, .. }, .. }) =
+        out.pop()
     else {
         panic!("{out:?}")
     };
@@ -121,14 +122,14 @@ const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2,
 #[test]
 fn late_heartbeat_does_not_restore_stale_data() {
     for order in ORDERS {
-        for (registers, beats) in [(0, 1), (1, 0), (1, 2), (2, 1)] {
+        for (registers, heartbeats_to) in [(0, 1), (1, 0), (1, 2), (2, 1)] {
             let mut nodes = three_nodes();
             register(&mut nodes[registers], 1_000, "second");
-            heartbeat(&mut nodes[beats], 1_200);
+            heartbeat(&mut nodes[heartbeats_to], 1_200);
             exchange(&mut nodes, 1_300, order);
             assert_eq!(nodes.each_ref().map(labels), [["second"]; 3], "{order:?}, {registers}");
-            let keeps = nodes.iter().filter(|node| !node.heartbeats().is_empty()).count();
-            assert_eq!(keeps, 1, "one node waits for its heartbeats");
+            let tracking = nodes.iter().filter(|node| !node.heartbeats().is_empty()).count();
+            assert_eq!(tracking, 1, "one node waits for its heartbeats");
         }
     }
 }
@@ -140,9 +141,10 @@ fn latest_registration_wins_despite_clock_skew() {
     let mut nodes = [node(1), node(2), node(3)];
     register(&mut nodes[0], 3_600_000, "first");
     let items = changes(&mut nodes[0], 3_600_001);
-    let shown: Items = items.iter().filter(|(_, item)| item::is_broadcast(item)).cloned().collect();
-    assert!(!shown.is_empty());
-    apply(&mut nodes[2], 1, 1, &shown);
+    let broadcasts: Items =
+        items.iter().filter(|(_, item)| item::is_broadcast(item)).cloned().collect();
+    assert!(!broadcasts.is_empty());
+    apply(&mut nodes[2], 1, 1, &broadcasts);
     register(&mut nodes[2], 2, "second");
     apply(&mut nodes[2], 3, 1, &items);
     exchange(&mut nodes, 3_600_100, [0, 1, 2]);
@@ -183,17 +185,17 @@ fn moving_instance_stays_listed() {
     let nothing = (service().slot() as u16, item::full_slot(0).into());
     apply(&mut nodes[2], 1_002, 1, &vec![nothing]);
     assert_eq!(labels(&nodes[2]), ["first"]);
-    let mut forgotten = three_nodes();
+    let mut unreported = three_nodes();
     apply(&mut nodes[2], 1_003, 2, &moved);
     nodes[2].tick(now(1_003 + HANDOVER_MS));
     assert_eq!(labels(&nodes[2]), ["first"], "it is with the second one");
 
     let nothing = (service().slot() as u16, item::full_slot(0).into());
-    apply(&mut forgotten[2], 1_002, 1, &vec![nothing]);
-    forgotten[2].tick(now(1_001 + HANDOVER_MS));
-    assert_eq!(labels(&forgotten[2]), ["first"]);
-    forgotten[2].tick(now(1_002 + HANDOVER_MS));
-    assert!(labels(&forgotten[2]).is_empty(), "it is nowhere");
+    apply(&mut unreported[2], 1_002, 1, &vec![nothing]);
+    unreported[2].tick(now(1_001 + HANDOVER_MS));
+    assert_eq!(labels(&unreported[2]), ["first"]);
+    unreported[2].tick(now(1_002 + HANDOVER_MS));
+    assert!(labels(&unreported[2]).is_empty(), "it is nowhere");
 }
 
 #[test]
@@ -210,15 +212,15 @@ fn older_node_wins_only_if_responsible() {
     let client = Origin { core: ClientKey::HEARTBEATS, slot: 7, generation: 9 };
     let item = item::put(&service(), client, 3, &Publication::One(host("older")));
     let items = vec![(service().slot() as u16, item.into())];
-    for is_its in [false, true] {
+    for is_remote in [false, true] {
         let members = |other| Members { local: 1, nodes: vec![1, other] };
         let mut all = (2..).map(members);
-        let members = all.find(|members| members.remote_owner(IP, 80).is_some() == is_its);
-        let mut here = node(1);
-        execute(&mut here, 0, Request::Members(members.expect("one of many")));
-        register(&mut here, 0, "here");
-        apply(&mut here, 1, 1, &items);
-        let expected = if is_its { vec!["older"] } else { vec!["here", "older"] };
-        assert_eq!(labels(&here), expected);
+        let members = all.find(|members| members.remote_owner(IP, 80).is_some() == is_remote);
+        let mut local = node(1);
+        execute(&mut local, 0, Request::Members(members.expect("one of many")));
+        register(&mut local, 0, "here");
+        apply(&mut local, 1, 1, &items);
+        let expected = if is_remote { vec!["older"] } else { vec!["here", "older"] };
+        assert_eq!(labels(&local), expected);
     }
 }

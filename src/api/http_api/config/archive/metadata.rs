@@ -1,5 +1,5 @@
 //! The metadata of an archive's configs: `.metadata.yml`, and the older `.meta.yml`. Both are
-//! written by servers and edited by people.
+//! written by servers and may be edited by hand.
 
 use super::{ArchiveError, ENTRIES_MAX, Item, METADATA, OLD_METADATA};
 use nacre_proto::json;
@@ -43,11 +43,8 @@ fn list<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<MetadataEntry>
 }
 
 /// Parses `.metadata.yml`.
-///
-/// # Errors
-/// What is wrong with it, and where.
 pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
-    let invalid = |why: String| ArchiveError::Metadata(format!("{METADATA}: {why}"));
+    let invalid = |reason: String| ArchiveError::Metadata(format!("{METADATA}: {reason}"));
     let document: Document =
         serde_saphyr::from_str_with_options(&escape_unprintable(text), options())
             .map_err(|error| invalid(describe_error(&error)))?;
@@ -204,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_overlong_list_of_applications_is_rejected() {
+    fn too_many_app_names_are_rejected() {
         assert!(parse_app_names(&"g.d.app=a\n".repeat(ENTRIES_MAX)).is_ok());
         assert!(parse_app_names(&"g.d.app=a\n".repeat(ENTRIES_MAX + 1)).is_err());
     }

@@ -12,7 +12,7 @@ pub fn encode(group: &str, data_id: &str) -> String {
     format!("{}/{}", component(group), component(data_id))
 }
 
-/// The name that a component of a path stands for.
+/// Decodes one path component into a name.
 pub fn decode(text: &str) -> String {
     let decoded = percent_decode_str(text).decode_utf8_lossy();
     if component(&decoded) == text { decoded.into_owned() } else { text.to_owned() }

@@ -1,4 +1,4 @@
-//! Tests with archives as servers write them, and as people repack them.
+//! Tests with archives written by servers and repacked by users.
 
 use super::*;
 use proptest::prelude::*;
@@ -35,18 +35,18 @@ fn large_archive_is_written_in_bounded_chunks() {
     };
     let content: String = (0..8_192).map(|_| noise()).collect();
     let items: Vec<_> = (0..64).map(|n| item(&format!("{n}.yaml"), &content)).collect();
-    let mut packing = ArchiveWriter::new(items.iter().cloned(), MetadataFormat::New);
-    let (mut packed, mut pieces) = (Vec::new(), 0);
+    let mut writer = ArchiveWriter::new(items.iter().cloned(), MetadataFormat::New);
+    let (mut packed, mut chunk_count) = (Vec::new(), 0);
     loop {
-        let piece = packing.next_chunk().unwrap();
-        assert!(piece.len() <= CHUNK_BYTES, "{}", piece.len());
-        if piece.is_empty() {
+        let next = writer.next_chunk().unwrap();
+        assert!(next.len() <= CHUNK_BYTES, "{}", next.len());
+        if next.is_empty() {
             break;
         }
-        packed.extend(piece);
-        pieces += 1;
+        packed.extend(next);
+        chunk_count += 1;
     }
-    assert!(pieces > 4, "{pieces}");
+    assert!(chunk_count > 4, "{chunk_count}");
     assert_eq!(unpack(&packed, false).unwrap().items, items);
 }
 
@@ -70,7 +70,6 @@ fn pack_and_unpack_round_trip() {
     );
 }
 
-/// A zip file with these entries.
 fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in entries {
@@ -83,18 +82,17 @@ fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
 /// A short form of the result: configs as `group/dataId type content`, then the names of other
 /// entries.
 fn summary(unpacked: &UnpackedArchive) -> (Vec<String>, Vec<&str>) {
-    let shown = |item: &Item| {
+    let describe = |item: &Item| {
         format!("{}/{} {} {}", item.group, item.data_id, item.config_type, item.content)
     };
     let others = unpacked.unrecognized.iter().map(|other| &*other.name);
-    (unpacked.items.iter().map(shown).collect(), others.collect())
+    (unpacked.items.iter().map(describe).collect(), others.collect())
 }
 
 fn reasons(unpacked: &UnpackedArchive) -> Vec<&str> {
     unpacked.unrecognized.iter().map(|other| &*other.reason).collect()
 }
 
-/// The error for an invalid metadata file.
 fn metadata_error(metadata: &[u8]) -> String {
     match unpack(&file(&[(METADATA, metadata), ("G/a", b"x")]), false) {
         Err(ArchiveError::Metadata(reason)) => reason,
@@ -127,11 +125,11 @@ fn metadata_accepts_any_yaml_style() {
         changed("metadata:", "!!com.alibaba.nacos.config.server.model.ConfigMetadata\nmetadata:"),
     ];
     for text in texts {
-        let shown = String::from_utf8_lossy(&text);
+        let source = String::from_utf8_lossy(&text);
         let unpacked = unpack(&file(&[(METADATA, &text), ("G/a", b"1")]), false);
-        let unpacked = unpacked.unwrap_or_else(|bad| panic!("{shown}: {bad:?}"));
-        assert_eq!(summary(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{shown}");
-        assert_eq!(unpacked.items[0].description, "x y", "{shown}");
+        let unpacked = unpacked.unwrap_or_else(|bad| panic!("{source}: {bad:?}"));
+        assert_eq!(summary(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{source}");
+        assert_eq!(unpacked.items[0].description, "x y", "{source}");
     }
 }
 
@@ -152,7 +150,7 @@ fn metadata_scalars_are_kept_verbatim() {
 
 #[test]
 fn metadata_errors_include_the_location() {
-    for (text, why) in [
+    for (text, expected) in [
         ("", "the list 'metadata' is missing"),
         ("other:\n- a: b\n", "the list 'metadata' is missing"),
         ("metadata:\n- {group: G, dataId: a}\n", "config 1 \"a\" has no type"),
@@ -165,12 +163,12 @@ fn metadata_errors_include_the_location() {
         ("metadata:\n- dataId: [a]\n", "line 2"),
         ("metadata: []\n---\nmetadata: []\n", "multiple documents are not supported"),
     ] {
-        let refused = metadata_error(text.as_bytes());
-        assert!(refused.starts_with(".metadata.yml: "), "{text}: {refused}");
-        assert!(refused.contains(why), "{text}: {refused}");
+        let error = metadata_error(text.as_bytes());
+        assert!(error.starts_with(".metadata.yml: "), "{text}: {error}");
+        assert!(error.contains(expected), "{text}: {error}");
     }
-    let refused = metadata_error(b"metadata:\n# \xc4\xe3\n");
-    assert_eq!(refused, ".metadata.yml: line 2 is not UTF-8: save it as UTF-8");
+    let error = metadata_error(b"metadata:\n# \xc4\xe3\n");
+    assert_eq!(error, ".metadata.yml: line 2 is not UTF-8: save it as UTF-8");
 }
 
 #[test]
@@ -179,11 +177,11 @@ fn metadata_alias_expansion_and_depth_are_limited() {
     let repeated = format!("metadata:\n- &a\n  desc: {long}\n{}", "- *a\n".repeat(1_000));
     let deep = (0..1_000).map(|level| format!("{}a:\n", " ".repeat(level))).collect::<String>();
     for text in [repeated, deep] {
-        let refused = metadata_error(text.as_bytes());
-        assert!(refused.ends_with("exceeds the size or nesting limit"), "{refused}");
+        let error = metadata_error(text.as_bytes());
+        assert!(error.ends_with("exceeds the size or nesting limit"), "{error}");
     }
-    let refused = metadata_error(format!("metadata: {}", "[".repeat(100_000)).as_bytes());
-    assert!(refused.contains("line 1"), "{refused}");
+    let error = metadata_error(format!("metadata: {}", "[".repeat(100_000)).as_bytes());
+    assert!(error.contains("line 1"), "{error}");
 }
 
 #[test]
@@ -247,9 +245,9 @@ fn non_config_entries_are_reported_and_skipped() {
     let (configs, others) = summary(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "G/gone", "G/deeper/c", "../../etc"]);
-    let whys = reasons(&unpacked);
-    assert_eq!(whys[1], "listed in .metadata.yml, but missing from the archive");
-    assert_eq!(whys[2..4], [INVALID_PATH, "not listed in .metadata.yml"]);
+    let actual_reasons = reasons(&unpacked);
+    assert_eq!(actual_reasons[1], "listed in .metadata.yml, but missing from the archive");
+    assert_eq!(actual_reasons[2..4], [INVALID_PATH, "not listed in .metadata.yml"]);
     assert_eq!(others.len(), 8);
 }
 
@@ -288,7 +286,7 @@ fn app_names_accept_any_line_ending() {
 #[test]
 fn entry_paths_are_normalized() {
     let listed: &[u8] = b"metadata:\n- {group: G, dataId: a, type: text}\n";
-    let folder: [(&str, &[u8]); 4] = [
+    let repacked: [(&str, &[u8]); 4] = [
         ("export/.metadata.yml", listed),
         ("export/G/a", b"x"),
         ("export/.DS_Store", b"\0"),
@@ -299,7 +297,7 @@ fn entry_paths_are_normalized() {
         (&[("G\\a", b"x"), (METADATA, listed)], &[]),
         (&[("./G/a", b"x"), ("./.metadata.yml", listed)], &[]),
         // The directory of an unpacked export, repacked.
-        (&folder, &["export/.DS_Store", "__MACOSX/export/._G"]),
+        (&repacked, &["export/.DS_Store", "__MACOSX/export/._G"]),
     ];
     for (entries, others) in cases {
         for may_be_old in [false, true] {
@@ -318,17 +316,17 @@ fn entry_paths_are_normalized() {
 
 #[test]
 fn invalid_archive_is_rejected_with_a_reason() {
-    let refused = |bytes: &[u8], may_be_old| match unpack(bytes, may_be_old) {
+    let error_text = |bytes: &[u8], may_be_old| match unpack(bytes, may_be_old) {
         Err(ArchiveError::Memory) => unreachable!("tests have no memory limit"),
-        Err(ArchiveError::Zip(why) | ArchiveError::Metadata(why)) => why,
+        Err(ArchiveError::Zip(reason) | ArchiveError::Metadata(reason)) => reason,
         Ok(unpacked) => panic!("{unpacked:?}"),
     };
-    assert!(refused(b"nonsense", true).starts_with("not a zip file: "));
+    assert!(error_text(b"nonsense", true).starts_with("not a zip file: "));
     assert!(
-        refused(&file(&[("G/a", b"x")]), false).starts_with("the archive has no .metadata.yml")
+        error_text(&file(&[("G/a", b"x")]), false).starts_with("the archive has no .metadata.yml")
     );
     let two = file(&[("G/a", b"12"), ("G/b", b"34")]);
     assert_eq!(entries(&two, 4).map(|entries| entries.len()), Ok(2));
-    let why = "the archive unpacks to more than 3 bytes".to_owned();
-    assert_eq!(entries(&two, 3), Err(ArchiveError::Zip(why)));
+    let reason = "the archive unpacks to more than 3 bytes".to_owned();
+    assert_eq!(entries(&two, 3), Err(ArchiveError::Zip(reason)));
 }

@@ -18,7 +18,7 @@ pub fn between(before: &str, after: &str) -> Value {
     let (old, new) = (diff::lines(before), diff::lines(after));
     let edits = diff::diff(&old, &new).edits;
     let added: usize = edits.iter().map(|edit| edit.new.len()).sum();
-    let cut: usize = edits.iter().map(|edit| edit.old.len()).sum();
+    let removed_count: usize = edits.iter().map(|edit| edit.old.len()).sum();
     let (mut hunks, mut lines, mut work_left) = (Vec::new(), 0, WORDS_WORK_MAX);
     let mut words = InlineChangeOptions::new();
     words.semantic_cleanup(true);
@@ -51,7 +51,7 @@ pub fn between(before: &str, after: &str) -> Value {
             break;
         }
     }
-    json!({ "added": added, "cut": cut, "isWhole": lines < LINES_MAX, "hunks": hunks })
+    json!({ "added": added, "cut": removed_count, "isWhole": lines < LINES_MAX, "hunks": hunks })
 }
 
 /// `start` is added to the line's positions in the two texts.
@@ -97,7 +97,7 @@ mod tests {
         let hunks = changes["hunks"].as_array().expect("hunks").iter();
         let lines = hunks.flat_map(|hunk| hunk.as_array().expect("lines"));
         let number = |value: &Value| value.as_u64().map_or("·".to_owned(), |n| n.to_string());
-        let shown = |line: &Value| {
+        let render = |line: &Value| {
             let parts = line["parts"].as_array().expect("parts").iter();
             let parts: Vec<&str> = parts.filter_map(Value::as_str).collect();
             let (before, after) = (number(&line["before"]), number(&line["after"]));
@@ -107,27 +107,27 @@ mod tests {
                 parts.join("|")
             )
         };
-        lines.map(shown).collect()
+        lines.map(render).collect()
     }
 
     #[test]
     fn changed_words_are_marked_and_equal_lines_left_out() {
         let before: String = (1..=20).map(|line| format!("line {line}\n")).collect();
         let after = before.replace("line 10\n", "line ten\n");
-        let found = between(&before, &after);
-        assert_eq!((&found["added"], &found["cut"]), (&json!(1), &json!(1)));
-        let shown = lines(&found);
-        assert_eq!(shown.len(), 8);
-        assert_eq!(shown[0], "7 7  line 7");
-        assert_eq!(shown[3..5], ["10 · -line |10", "· 10 +line |ten"]);
+        let changes = between(&before, &after);
+        assert_eq!((&changes["added"], &changes["cut"]), (&json!(1), &json!(1)));
+        let rendered = lines(&changes);
+        assert_eq!(rendered.len(), 8);
+        assert_eq!(rendered[0], "7 7  line 7");
+        assert_eq!(rendered[3..5], ["10 · -line |10", "· 10 +line |ten"]);
     }
 
     #[test]
     fn line_endings_are_compared() {
-        let found = between("a\r\nb", "a\nb");
-        assert_eq!(lines(&found)[..2], ["1 · -a\r", "· 1 +a"]);
-        let found = between("a\nb", "a\nb\n");
-        let last = &found["hunks"][0];
+        let changes = between("a\r\nb", "a\nb");
+        assert_eq!(lines(&changes)[..2], ["1 · -a\r", "· 1 +a"]);
+        let changes = between("a\nb", "a\nb\n");
+        let last = &changes["hunks"][0];
         assert_eq!((&last[1]["isOpen"], &last[2]["isOpen"]), (&json!(true), &json!(false)));
         assert!(between("same\n", "same\n")["hunks"].as_array().expect("hunks").is_empty());
     }
@@ -138,7 +138,7 @@ mod tests {
             let word = |at: u64| (at * seed).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 44;
             (0..60_000).map(|at| format!("{}\n", word(at))).collect::<String>()
         };
-        let found = between(&text(1), &text(3));
-        assert_eq!((&found["isWhole"], lines(&found).len()), (&json!(false), LINES_MAX));
+        let changes = between(&text(1), &text(3));
+        assert_eq!((&changes["isWhole"], lines(&changes).len()), (&json!(false), LINES_MAX));
     }
 }

@@ -51,7 +51,7 @@ fn write_with(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manif
 
 /// Later versions must recognize these names, or they would never delete such backups.
 #[test]
-fn the_layout_is_stable() {
+fn backup_directory_names_are_stable() {
     let root = Root::new("layout");
     let path = root.back_up("n", 1, 1_798_222_976_789, 1);
     assert_eq!(path, root.0.join("c-n/00000001-20261225T182256Z"));
@@ -68,7 +68,7 @@ fn retention_ignores_the_clock() {
 }
 
 #[test]
-fn a_rolled_back_node_keeps_the_backups_that_are_ahead_of_it() {
+fn rollback_keeps_backups_with_higher_log_index() {
     let root = Root::new("rollback");
     for index in [100, 50, 51, 52] {
         root.back_up("n", index, 0, 1);
@@ -94,10 +94,10 @@ fn stale_backups_displace_only_each_other() {
 }
 
 #[test]
-fn retention_neither_counts_nor_deletes_what_it_does_not_recognize() {
+fn retention_ignores_unrecognized_directories() {
     let root = Root::new("foreign");
-    let made = (1..=5).map(|index| root.back_up("n", index, 0, 9));
-    let [good, truncated, corrupt, pinned, linked] = made.collect::<Vec<_>>().try_into().unwrap();
+    let paths = (1..=5).map(|index| root.back_up("n", index, 0, 9));
+    let [good, truncated, corrupt, pinned, linked] = paths.collect::<Vec<_>>().try_into().unwrap();
     fs::write(truncated.join(STATE), "").unwrap();
     fs::write(corrupt.join(MANIFEST), "{}").unwrap();
     fs::write(pinned.join("keep"), "").unwrap();
@@ -119,7 +119,7 @@ fn retention_neither_counts_nor_deletes_what_it_does_not_recognize() {
 }
 
 #[test]
-fn an_interrupted_backup_is_removed_and_displaces_nothing() {
+fn interrupted_backup_is_removed_and_older_ones_are_kept() {
     let root = Root::new("interrupted");
     root.back_up("n", 1, 0, 1);
     let staged = root.open("n").unwrap().staging();
@@ -130,7 +130,7 @@ fn an_interrupted_backup_is_removed_and_displaces_nothing() {
 }
 
 #[test]
-fn a_series_has_one_writer() {
+fn series_lock_rejects_second_writer() {
     let root = Root::new("locked");
     let first = root.open("n").unwrap();
     write(&first.staging(), "n", 1, 0);

@@ -9,7 +9,7 @@ fn check(content: &str) -> Result<(), Problem> {
 }
 
 #[test]
-fn what_snakeyaml_loads_is_valid() {
+fn accepts_what_snakeyaml_loads() {
     for content in [
         "",
         "# only a comment\n---\n...\n---\n",
@@ -31,7 +31,7 @@ fn what_snakeyaml_loads_is_valid() {
 }
 
 #[test]
-fn what_snakeyaml_rejects_has_a_position_and_a_reason() {
+fn invalid_yaml_is_rejected_with_position_and_reason() {
     for (content, line, column, reason) in [
         ("a:\t1\n", 1, 3, "a tab"),
         ("a:\n\t# comment\n  b: 1\n", 2, 1, "a tab"),

@@ -47,7 +47,7 @@ impl Token<'_> {
 }
 
 /// The start of a node that is a key if a colon follows on its line.
-struct Candidate<'a> {
+struct KeyCandidate<'a> {
     start: Cursor<'a>,
     /// The number of tokens before it.
     number: usize,
@@ -56,7 +56,7 @@ struct Candidate<'a> {
     is_required: bool,
 }
 
-impl Candidate<'_> {
+impl KeyCandidate<'_> {
     fn discard(self) -> Result<()> {
         match self.is_required {
             true => Err(self.start.error("expected a key, followed by a colon and a space")),
@@ -69,9 +69,9 @@ pub struct Tokens<'a> {
     cursor: Cursor<'a>,
     queue: VecDeque<Token<'a>>,
     /// The number of tokens that have left the queue.
-    taken: usize,
+    consumed: usize,
     /// At most one for each level of brackets, outermost first.
-    candidates: VecDeque<Candidate<'a>>,
+    candidates: VecDeque<KeyCandidate<'a>>,
     /// The columns of the open blocks.
     indents: Vec<isize>,
     /// The number of open brackets. Indentation has no meaning inside them.
@@ -86,12 +86,20 @@ impl<'a> Tokens<'a> {
             return Err(Error::new(offset, reason));
         }
         let (cursor, (queue, candidates, indents)) = (Cursor::new(text), Default::default());
-        Ok(Self { cursor, queue, taken: 0, candidates, indents, brackets: 0, may_start_key: true })
+        Ok(Self {
+            cursor,
+            queue,
+            consumed: 0,
+            candidates,
+            indents,
+            brackets: 0,
+            may_start_key: true,
+        })
     }
 
     fn peek(&mut self) -> Result<Token<'a>> {
         loop {
-            let is_undecided = self.candidates.front().is_some_and(|it| it.number == self.taken);
+            let is_undecided = self.candidates.front().is_some_and(|it| it.number == self.consumed);
             match self.queue.front() {
                 Some(token) if !is_undecided => return Ok(*token),
                 _ => self.scan()?,
@@ -102,7 +110,7 @@ impl<'a> Tokens<'a> {
     pub fn next(&mut self) -> Result<Token<'a>> {
         let token = self.peek()?;
         self.queue.pop_front();
-        self.taken += 1;
+        self.consumed += 1;
         Ok(token)
     }
 
@@ -140,10 +148,10 @@ impl<'a> Tokens<'a> {
             self.may_start_key |= self.brackets == 0;
         }
         let start = self.cursor;
-        while self.candidates.front().is_some_and(|Candidate { start: key, .. }| {
+        while self.candidates.front().is_some_and(|KeyCandidate { start: key, .. }| {
             key.line != start.line || start.index - key.index > KEY_CHARS_MAX
         }) {
-            self.candidates.pop_front().map_or(Ok(()), Candidate::discard)?;
+            self.candidates.pop_front().map_or(Ok(()), KeyCandidate::discard)?;
         }
         self.close_blocks(start.column);
         let kind = self.classify()?;
@@ -186,7 +194,7 @@ impl<'a> Tokens<'a> {
         self.may_start_key = match kind {
             Kind::Directive | Kind::DocumentStart | Kind::DocumentEnd | Kind::StreamEnd => {
                 self.close_blocks(-1);
-                self.candidates.drain(..).try_for_each(Candidate::discard)?;
+                self.candidates.drain(..).try_for_each(KeyCandidate::discard)?;
                 false
             }
             Kind::ListStart | Kind::MappingStart => {
@@ -208,10 +216,10 @@ impl<'a> Tokens<'a> {
                 is_in_block
             }
             Kind::Value => {
-                if let Some(Candidate { start, number, .. }) = self.take_candidate() {
+                if let Some(KeyCandidate { start, number, .. }) = self.take_candidate() {
                     let key = Token { kind: Kind::Key, offset: start.offset, source: "" };
-                    self.queue.insert(number - self.taken, key);
-                    self.open_block(Kind::BlockMapping, start, number - self.taken);
+                    self.queue.insert(number - self.consumed, key);
+                    self.open_block(Kind::BlockMapping, start, number - self.consumed);
                     false
                 } else {
                     self.start_entry(Kind::BlockMapping, "mapping values are not allowed here")?;
@@ -301,20 +309,20 @@ impl<'a> Tokens<'a> {
         let is_required = brackets == 0 && start.column == self.indent();
         if self.may_start_key {
             self.discard_candidate()?;
-            let number = self.taken + self.queue.len();
-            self.candidates.push_back(Candidate { start, number, brackets, is_required });
+            let number = self.consumed + self.queue.len();
+            self.candidates.push_back(KeyCandidate { start, number, brackets, is_required });
         } else if is_required {
             return Err(start.error("a key must start on a new line"));
         }
         Ok(())
     }
 
-    fn take_candidate(&mut self) -> Option<Candidate<'a>> {
+    fn take_candidate(&mut self) -> Option<KeyCandidate<'a>> {
         let is_current = self.candidates.back()?.brackets == self.brackets;
         if is_current { self.candidates.pop_back() } else { None }
     }
 
     fn discard_candidate(&mut self) -> Result<()> {
-        self.take_candidate().map_or(Ok(()), Candidate::discard)
+        self.take_candidate().map_or(Ok(()), KeyCandidate::discard)
     }
 }

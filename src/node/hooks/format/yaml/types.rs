@@ -27,7 +27,7 @@ const WRONG_TYPE: &str = "the value does not have the type of its tag";
 const NUMBER_BYTES_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum NodeKind {
     Null,
     MergeKey,
     Scalar,
@@ -41,14 +41,14 @@ pub enum Shape {
     },
 }
 
-impl Shape {
+impl NodeKind {
     pub const EMPTY_LIST: Self = Self::List { has_mappings: true, has_pairs: true };
 }
 
 /// Summary of a node, as needed by the checks.
 #[derive(Debug, Clone, Copy)]
 pub struct Node {
-    pub shape: Shape,
+    pub kind: NodeKind,
     /// A hash of its type and value.
     pub fingerprint: u64,
     /// Its nodes, with aliases expanded.
@@ -62,10 +62,10 @@ fn hash(value: impl Hash) -> u64 {
 }
 
 impl Node {
-    pub const NULL: Self = Self { shape: Shape::Null, fingerprint: 0, size: 1 };
+    pub const NULL: Self = Self { kind: NodeKind::Null, fingerprint: 0, size: 1 };
 
-    pub fn collection(shape: Shape) -> Self {
-        Self { shape, fingerprint: hash(shape == Shape::EMPTY_LIST), size: 1 }
+    pub fn collection(kind: NodeKind) -> Self {
+        Self { kind, fingerprint: hash(kind == NodeKind::EMPTY_LIST), size: 1 }
     }
 
     /// `tag` is one of [`NAMES`], `!`, or empty if it is unknown.
@@ -77,7 +77,7 @@ impl Node {
         };
         let value = match name {
             "null" => return Ok(Self::NULL),
-            "merge" => return Ok(Self { shape: Shape::MergeKey, ..Self::NULL }),
+            "merge" => return Ok(Self { kind: NodeKind::MergeKey, ..Self::NULL }),
             "" => return Err(UNKNOWN_TAG),
             "str" => Some(hash(text)),
             "bool" => Some(hash(["yes", "true", "on"].contains(&&*text.to_lowercase()))),
@@ -88,32 +88,36 @@ impl Node {
             _ => None,
         };
         let reason = if tag.is_some() { WRONG_TYPE } else { "invalid number; quote it" };
-        Ok(Self { shape: Shape::Scalar, fingerprint: hash((name, value.ok_or(reason)?)), size: 1 })
+        Ok(Self {
+            kind: NodeKind::Scalar,
+            fingerprint: hash((name, value.ok_or(reason)?)),
+            size: 1,
+        })
     }
 
     /// Checks a collection against its tag.
     pub fn with_type(self, tag: Option<&str>) -> Result<Self, &'static str> {
-        match (tag, self.shape) {
+        match (tag, self.kind) {
             (None | Some("!"), _)
-            | (Some("map" | "set"), Shape::Mapping { .. })
-            | (Some("seq"), Shape::List { .. })
-            | (Some("omap" | "pairs"), Shape::List { has_pairs: true, .. }) => Ok(self),
+            | (Some("map" | "set"), NodeKind::Mapping { .. })
+            | (Some("seq"), NodeKind::List { .. })
+            | (Some("omap" | "pairs"), NodeKind::List { has_pairs: true, .. }) => Ok(self),
             (Some(""), _) => Err(UNKNOWN_TAG),
             _ => Err(WRONG_TYPE),
         }
     }
 
     pub fn add_item(&mut self, item: Self) {
-        if let Shape::List { has_mappings, has_pairs } = &mut self.shape {
-            *has_mappings &= matches!(item.shape, Shape::Mapping { .. });
-            *has_pairs &= item.shape == Shape::Mapping { entries: 1 };
+        if let NodeKind::List { has_mappings, has_pairs } = &mut self.kind {
+            *has_mappings &= matches!(item.kind, NodeKind::Mapping { .. });
+            *has_pairs &= item.kind == NodeKind::Mapping { entries: 1 };
         }
         self.fingerprint = hash((self.fingerprint, item.fingerprint));
         self.size += item.size;
     }
 
     pub fn add_entry(&mut self, key: Self, value: Self) {
-        if let Shape::Mapping { entries } = &mut self.shape {
+        if let NodeKind::Mapping { entries } = &mut self.kind {
             *entries += 1;
         }
         self.fingerprint ^= hash((key.fingerprint, value.fingerprint));
@@ -121,7 +125,7 @@ impl Node {
     }
 
     pub fn is_mergeable(&self) -> bool {
-        matches!(self.shape, Shape::Mapping { .. } | Shape::List { has_mappings: true, .. })
+        matches!(self.kind, NodeKind::Mapping { .. } | NodeKind::List { has_mappings: true, .. })
     }
 }
 

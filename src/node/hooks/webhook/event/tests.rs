@@ -2,7 +2,7 @@ use super::*;
 use crate::hooks::webhook::Address;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::rules::ConfigSettings;
-use nacre_shards::durable::answer::Refused;
+use nacre_shards::durable::answer::CommandRejection;
 use nacre_shards::durable::command::{Publish, Remove};
 use serde_json::Value;
 
@@ -63,11 +63,11 @@ fn publish_is_encoded_in_nacos_format() {
 
 #[test]
 fn rejected_publish_includes_the_reason() {
-    let refused = Decision::Rejected(Refused {
+    let rejected = Decision::Rejected(CommandRejection {
         code: Code::ResourceConflict,
         text: "Cas publish fail".into(),
     });
-    let body = event_body(&publish("x"), Purpose::Publish, Format::Nacos, &refused);
+    let body = event_body(&publish("x"), Purpose::Publish, Format::Nacos, &rejected);
     assert_eq!((&body["rs"], &body["errorMsg"]), (&json!(false), &json!("Cas publish fail")));
     assert_eq!(body["action"], "publishOrUpdateByRpc");
 }
@@ -95,7 +95,7 @@ fn removal_is_encoded_as_cloud_event() {
 #[test]
 fn a_batch_has_an_event_for_each_write() {
     let name = ConfigName { data_id: "kept", ..NAME };
-    let mut batch = nacre_shards::durable::batch::Builder::default();
+    let mut batch = nacre_shards::durable::batch::BatchBuilder::default();
     batch.write(None, &publish("1"));
     batch.keep(None, name, false);
     batch.write(None, &publish("2"));

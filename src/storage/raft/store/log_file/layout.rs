@@ -62,7 +62,6 @@ pub struct FileHeader {
 }
 
 impl FileHeader {
-    /// Encodes the first block.
     pub fn encode(&self) -> Vec<u8> {
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         block.put_slice(FILE_MAGIC);
@@ -78,8 +77,6 @@ impl FileHeader {
         block
     }
 
-    /// Decodes the first block.
-    ///
     /// # Errors
     /// The block is not a header, or is one from a newer version.
     pub fn decode(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
@@ -114,13 +111,13 @@ impl FileHeader {
     }
 
     /// The offset of a slot in the file.
-    pub fn slot_at(&self, slot: u32) -> u64 {
+    pub fn slot_offset(&self, slot: u32) -> u64 {
         BLOCK_BYTES as u64 + u64::from(slot) * self.slot_bytes as u64
     }
 
     /// The number of complete slots in a file of this size. The rest is a slot whose creation was
     /// interrupted.
-    pub fn slots_in(&self, file_bytes: u64) -> u32 {
+    pub fn slot_count(&self, file_bytes: u64) -> u32 {
         let slots = file_bytes.saturating_sub(BLOCK_BYTES as u64) / self.slot_bytes as u64;
         u32::try_from(slots).unwrap_or(u32::MAX)
     }
@@ -143,7 +140,6 @@ pub struct SlotHeader {
 }
 
 impl SlotHeader {
-    /// Encodes the block.
     pub fn encode(&self, file: &FileHeader) -> Vec<u8> {
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         block.put_u32_le(SLOT_MAGIC);
@@ -165,9 +161,6 @@ impl SlotHeader {
     }
 
     /// Decodes the header; `None` if the slot was never used.
-    ///
-    /// # Errors
-    /// The sector is not a slot header.
     pub fn decode(
         file: &FileHeader,
         sector: &[u8; SECTOR_BYTES],
@@ -195,7 +188,6 @@ pub const SECTOR_BYTES: usize = 512;
 
 const VOTE_BYTES: usize = 17;
 
-/// The header of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitHeader {
     /// The number of its slot. Distinguishes it from commits of an earlier use of the same space.
@@ -251,7 +243,6 @@ impl CommitHeader {
     }
 }
 
-/// The type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
@@ -266,7 +257,6 @@ pub enum Kind {
     Closed = 5,
 }
 
-/// A record of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
     pub kind: Kind,
@@ -274,7 +264,7 @@ pub struct Record<'a> {
     pub bytes: &'a [u8],
 }
 
-/// Appends a record, and returns its contents of `bytes` zeros, to be filled.
+/// Appends a record and returns its zeroed payload of length `bytes` for the caller to fill.
 pub fn put_record(into: &mut Vec<u8>, kind: Kind, key: u64, bytes: usize) -> &mut [u8] {
     into.put_u8(kind as u8);
     into.put_u64_le(key);

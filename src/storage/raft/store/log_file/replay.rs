@@ -8,7 +8,7 @@ use super::layout::{
     take_record,
 };
 use crate::raft::encoding::{
-    EntryAssembler, StoredEntry, first_key, index_of, take_log_id, take_vote,
+    EntryAssembler, StoredEntry, entry_index, first_key, take_log_id, take_vote,
 };
 use crate::raft::store::redb_file::FileError;
 use crate::raft::types::{LogId, Vote, term_of};
@@ -50,10 +50,9 @@ pub struct ReplayedLog {
     pub rows: VecDeque<RowLocation>,
     /// In the order in which they were written; the last one is being written.
     pub slots: VecDeque<Slot>,
-    /// The number of slots in the file.
     pub slot_count: u32,
     /// The offset of the next commit in the last slot, and its number.
-    pub at: usize,
+    pub next_offset: usize,
     pub next_commit: u64,
     /// An entry with this index is incomplete: only its first parts are there.
     pub torn_from: Option<u64>,
@@ -62,10 +61,6 @@ pub struct ReplayedLog {
 /// Called for each problem. If it returns an error, reading stops.
 pub type OnProblem<'a> = &'a mut dyn FnMut(String) -> Result<(), FileError>;
 
-/// Reads the file header.
-///
-/// # Errors
-/// Disk errors; the file has no valid header.
 pub fn read_head(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
     let mut block = [0; BLOCK_BYTES];
     if file.len()? < BLOCK_BYTES as u64 {
@@ -84,7 +79,7 @@ pub fn read(
     head: &FileHeader,
     report: OnProblem<'_>,
 ) -> Result<ReplayedLog, FileError> {
-    let slot_count = head.slots_in(file.len()?);
+    let slot_count = head.slot_count(file.len()?);
     let slots = live_slots(file, head, slot_count, report)?;
     let Some((_, first)) = slots.first() else {
         return Err(FileError::Invalid("the file has no initialized slot".to_owned()));
@@ -100,11 +95,11 @@ pub fn read(
         }
         replay.vote = header.vote;
         replay.purge(header.purged);
-        file.read(head.slot_at(slot), &mut bytes)?;
+        file.read(head.slot_offset(slot), &mut bytes)?;
         replay.slots.push_back(Slot { slot, number: header.number, end_index: 0 });
-        at = replay.slot(head, &bytes, report)?;
+        at = replay.replay_slot(head, &bytes, report)?;
     }
-    replay.end(slot_count, at, report)
+    replay.finish(slot_count, at, report)
 }
 
 /// The slots in use: the newest, and those before it whose numbers have no gap.
@@ -117,14 +112,14 @@ fn live_slots(
     let mut headers = Vec::new();
     for slot in 0..slot_count {
         let mut sector = [0; SECTOR_BYTES];
-        file.read(head.slot_at(slot), &mut sector)?;
+        file.read(head.slot_offset(slot), &mut sector)?;
         match SlotHeader::decode(head, &sector) {
-            Ok(Some(found)) => headers.push((slot, found)),
+            Ok(Some(header)) => headers.push((slot, header)),
             Ok(None) => {}
-            Err(what) => report(format!("slot {slot}: {what}"))?,
+            Err(error) => report(format!("slot {slot}: {error}"))?,
         }
     }
-    headers.sort_by_key(|(_, found)| found.number);
+    headers.sort_by_key(|(_, header)| header.number);
     let follows =
         |pair: &[(u32, SlotHeader)]| pair[0].1.number.checked_add(1) == Some(pair[1].1.number);
     let from = headers.windows(2).rposition(|pair| !follows(pair)).map_or(0, |gap| gap + 1);
@@ -144,7 +139,7 @@ struct Replay {
     next_index: Option<u64>,
     term: u64,
     /// An entry of which only the last parts are there. It must be one that was purged.
-    rest_of: Option<u64>,
+    headless_entry: Option<u64>,
     is_closed: bool,
 }
 
@@ -157,48 +152,49 @@ impl Replay {
     }
 
     /// Reads all commits of a slot. Returns the offset of the next one.
-    fn slot(
+    fn replay_slot(
         &mut self,
         head: &FileHeader,
         bytes: &[u8],
         report: OnProblem<'_>,
     ) -> Result<usize, FileError> {
         let slot = *self.slots.back().expect("pushed before");
-        let commit_at = |at: usize| {
-            let found = CommitHeader::decode(head, bytes.get(at..)?)?;
-            (found.slot == slot.number).then_some(found)
+        let commit_at = |offset: usize| {
+            let header = CommitHeader::decode(head, bytes.get(offset..)?)?;
+            (header.slot == slot.number).then_some(header)
         };
-        let mut at = SLOT_HEAD_BYTES;
+        let mut offset = SLOT_HEAD_BYTES;
         loop {
-            let found = commit_at(at).filter(|found| found.number == self.next_commit);
-            let body = found.and_then(|found| found.body(head, &bytes[at..]));
-            if let (Some(found), Some(body)) = (found, body) {
+            let header = commit_at(offset).filter(|header| header.number == self.next_commit);
+            let body = header.and_then(|header| header.body(head, &bytes[offset..]));
+            if let (Some(header), Some(body)) = (header, body) {
                 self.next_commit += 1;
-                self.commit(body, slot.slot, at, bytes, report)?;
-                at += found.padded_len();
+                self.replay_commit(body, slot.slot, offset, bytes, report)?;
+                offset += header.padded_len();
                 continue;
             }
-            let is_later_commit =
-                |at: &usize| commit_at(*at).is_some_and(|later| later.number > self.next_commit);
-            let Some(later) =
-                (at + BLOCK_BYTES..bytes.len()).step_by(BLOCK_BYTES).find(is_later_commit)
-            else {
-                return Ok(at);
+            let is_later_commit = |offset: &usize| {
+                commit_at(*offset).is_some_and(|later| later.number > self.next_commit)
             };
-            let number = commit_at(later).map_or(0, |found| found.number);
+            let Some(later) =
+                (offset + BLOCK_BYTES..bytes.len()).step_by(BLOCK_BYTES).find(is_later_commit)
+            else {
+                return Ok(offset);
+            };
+            let number = commit_at(later).map_or(0, |header| header.number);
             report(format!(
                 "commits {} to {} at byte {} are corrupt, but the later commit {number} is valid",
                 self.next_commit,
                 number - 1,
-                head.slot_at(slot.slot) + at as u64,
+                head.slot_offset(slot.slot) + offset as u64,
             ))?;
             self.skip_to(number);
-            at = later;
+            offset = later;
         }
     }
 
     /// Reads the records of one commit, which begins at offset `at` of its slot.
-    fn commit(
+    fn replay_commit(
         &mut self,
         mut body: &[u8],
         slot: u32,
@@ -210,7 +206,7 @@ impl Replay {
         while !body.is_empty() {
             let record = match take_record(&mut body) {
                 Ok(record) => record,
-                Err(what) => return report(format!("commit {}: {what}", self.next_commit - 1)),
+                Err(error) => return report(format!("commit {}: {error}", self.next_commit - 1)),
             };
             let offset = end - body.len() - record.bytes.len();
             debug_assert!(bytes[offset..].starts_with(record.bytes));
@@ -220,29 +216,34 @@ impl Replay {
                 offset: offset as u32,
                 bytes: record.bytes.len() as u32,
             };
-            if let Err(what) = self.record(&record, row) {
-                report(what.to_string())?;
+            if let Err(error) = self.apply_record(&record, row) {
+                report(error.to_string())?;
             }
         }
         Ok(())
     }
 
-    fn record(&mut self, record: &Record<'_>, row: RowLocation) -> Result<(), Box<dyn Error>> {
+    fn apply_record(
+        &mut self,
+        record: &Record<'_>,
+        row: RowLocation,
+    ) -> Result<(), Box<dyn Error>> {
         self.is_closed = record.kind == Kind::Closed;
         match record.kind {
             Kind::Row => {
-                let index = index_of(row.key);
+                let index = entry_index(row.key);
                 let slot = self.slots.back_mut().expect("pushed before");
                 slot.end_index = slot.end_index.max(index.saturating_add(1));
-                let is_rest = row.key != first_key(index) && self.assembly.pending().is_none();
-                if is_rest && self.next_index.is_none() {
+                let is_continuation =
+                    row.key != first_key(index) && self.assembly.pending().is_none();
+                if is_continuation && self.next_index.is_none() {
                     // The beginning of this entry was in a slot that has been reused.
-                    self.rest_of = Some(index);
+                    self.headless_entry = Some(index);
                     return Ok(());
                 }
                 self.rows.push_back(row);
                 match self.assembly.push_row(row.key, record.bytes)? {
-                    Some(entry) => self.entry(entry),
+                    Some(entry) => self.push_entry(entry),
                     None => Ok(()),
                 }
             }
@@ -263,7 +264,7 @@ impl Replay {
         }
     }
 
-    fn entry(&mut self, entry: StoredEntry) -> Result<(), Box<dyn Error>> {
+    fn push_entry(&mut self, entry: StoredEntry) -> Result<(), Box<dyn Error>> {
         let (index, expected) = (entry.index, self.next_index);
         let is_older = entry.term < self.term;
         self.term = entry.term;
@@ -308,7 +309,7 @@ impl Replay {
         self.term = self.term.max(upto.as_ref().map_or(0, term_of));
     }
 
-    fn end(
+    fn finish(
         mut self,
         slot_count: u32,
         at: usize,
@@ -322,11 +323,11 @@ impl Replay {
             self.truncate(index);
         }
         let first = self.purged.next_index();
-        if let Some(index) = self.rest_of.filter(|index| *index >= first) {
+        if let Some(index) = self.headless_entry.filter(|index| *index >= first) {
             report(format!("log entry {index} is incomplete"))?;
         }
         self.entries.retain(|entry| entry.index >= first);
-        while self.rows.front().is_some_and(|row| index_of(row.key) < first) {
+        while self.rows.front().is_some_and(|row| entry_index(row.key) < first) {
             self.rows.pop_front();
         }
         if let Some(entry) = self.entries.first()
@@ -342,7 +343,7 @@ impl Replay {
             rows,
             slots,
             slot_count,
-            at,
+            next_offset: at,
             next_commit,
             torn_from,
         })

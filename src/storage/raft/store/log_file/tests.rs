@@ -22,7 +22,7 @@ fn disk() -> SimFiles {
     files
 }
 
-fn opened(files: &SimFiles) -> Result<(LogFile, Opened), StoreError> {
+fn open_log(files: &SimFiles) -> Result<(LogFile, OpenedLog), StoreError> {
     let shared = StoreContext {
         files: Arc::new(files.clone()),
         health: Arc::default(),
@@ -42,14 +42,14 @@ fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<StoredEntry> {
     range.map(|index| entry(1, index, bytes)).collect()
 }
 
-fn log_size(place: &SimFiles) -> usize {
-    place.files().iter().find(|(name, _)| name == NAME).unwrap().1
+fn log_size(files: &SimFiles) -> usize {
+    files.files().iter().find(|(name, _)| name == NAME).unwrap().1
 }
 
 #[test]
 fn reuses_slots_and_shrinks_after_burst() {
     let files = disk();
-    let (mut log, _) = opened(&files).unwrap();
+    let (mut log, _) = open_log(&files).unwrap();
     for round in 0..100 {
         log.append(&entries(round * 10..round * 10 + 10, 3_000)).unwrap();
         if round > 2 {
@@ -69,7 +69,7 @@ fn reuses_slots_and_shrinks_after_burst() {
     log.maintain(true);
     assert!(log_size(&files) < burst, "{}", log_size(&files));
     log.close().unwrap();
-    let (_, opened) = opened(&files).unwrap();
+    let (_, opened) = open_log(&files).unwrap();
     assert_eq!(opened.entries, entries(1_430..1_460, 3_000));
     assert_eq!(opened.purged, Some(log_id(1, 1_429)));
 }
@@ -77,11 +77,11 @@ fn reuses_slots_and_shrinks_after_burst() {
 #[test]
 fn entry_can_span_slots() {
     let files = disk();
-    let (mut log, _) = opened(&files).unwrap();
+    let (mut log, _) = open_log(&files).unwrap();
     let large = entry(1, 1, 10 * SLOT_BYTES_MIN);
     log.append(&[entry(1, 0, 5), large.clone(), entry(1, 2, 5)]).unwrap();
     assert_eq!(log.read(1, 2).unwrap(), std::slice::from_ref(&large));
-    let (_, again) = opened(&files).unwrap();
+    let (_, again) = open_log(&files).unwrap();
     assert_eq!(again.entries[1], large);
     // A power cut loses its last parts: the whole entry is dropped, and the log can be appended to.
     let at = log_size(&files) - SLOT_BYTES_MIN;
@@ -89,17 +89,17 @@ fn entry_can_span_slots() {
     for byte in at..at + SLOT_BYTES_MIN {
         torn.set(NAME, byte, 0);
     }
-    let (mut log, cut) = opened(&torn).unwrap();
+    let (mut log, cut) = open_log(&torn).unwrap();
     assert_eq!(cut.entries, [entry(1, 0, 5)]);
     log.append(&[entry(2, 1, 7)]).unwrap();
-    let (_, again) = opened(&torn).unwrap();
+    let (_, again) = open_log(&torn).unwrap();
     assert_eq!(again.entries, [entry(1, 0, 5), entry(2, 1, 7)]);
 }
 
 #[test]
 fn reports_corruption_and_drops_torn_tail() {
     let files = disk();
-    let (mut log, _) = opened(&files).unwrap();
+    let (mut log, _) = open_log(&files).unwrap();
     for index in 0..30 {
         log.append(&[entry(1, index, 5_000)]).unwrap();
     }
@@ -116,16 +116,16 @@ fn reports_corruption_and_drops_torn_tail() {
     ] {
         let corrupted = files.copy();
         corrupted.flip(NAME, at, 4);
-        let Err(StoreError::Corrupt(message)) = opened(&corrupted) else { panic!("{expected}") };
+        let Err(StoreError::Corrupt(message)) = open_log(&corrupted) else { panic!("{expected}") };
         assert!(message.contains(expected), "{message}");
     }
     let torn = files.copy();
     torn.flip(NAME, commit_at(4, 1) + 5_000, 4);
-    assert_eq!(opened(&torn).unwrap().1.entries, entries(0..29, 5_000));
-    // If the log was closed cleanly, the same is reported as corruption.
+    assert_eq!(open_log(&torn).unwrap().1.entries, entries(0..29, 5_000));
+    // After a clean close, a torn last commit is reported as corruption.
     log.close().unwrap();
     files.flip(NAME, commit_at(4, 1) + 5_000, 4);
-    let Err(StoreError::Corrupt(message)) = opened(&files) else { panic!("dropped") };
+    let Err(StoreError::Corrupt(message)) = open_log(&files) else { panic!("dropped") };
     assert!(message.contains("commits 29 to 29"), "{message}");
 }
 
@@ -138,7 +138,7 @@ struct Model {
 }
 
 impl Model {
-    fn next(&self) -> u64 {
+    fn next_index(&self) -> u64 {
         self.entries.last().map_or(self.purged.next_index(), |entry| entry.index + 1)
     }
 
@@ -148,7 +148,7 @@ impl Model {
     }
 }
 
-/// Runs a random operation on both. It can only fail because of the power cut.
+/// Applies a random operation to the log and the model. It can only fail because of the power cut.
 fn step(
     log: &mut LogFile,
     model: &mut Model,
@@ -176,7 +176,7 @@ fn step(
             Ok(())
         }
         4 if seed.below(8) == 0 => {
-            let upto = log_id(term, model.next() + seed.below(10));
+            let upto = log_id(term, model.next_index() + seed.below(10));
             model.purge(upto);
             log.purge_now(upto)
         }
@@ -185,16 +185,16 @@ fn step(
             Ok(())
         }
         6 => {
-            let (from, to) = (model.purged.next_index(), model.next());
+            let (from, to) = (model.purged.next_index(), model.next_index());
             let from = from + seed.below(to - from + 1);
-            let wanted = model.entries.iter().filter(|entry| entry.index >= from);
-            assert_eq!(log.read(from, to)?, wanted.cloned().collect::<Vec<_>>());
+            let expected = model.entries.iter().filter(|entry| entry.index >= from);
+            assert_eq!(log.read(from, to)?, expected.cloned().collect::<Vec<_>>());
             Ok(())
         }
         _ => {
-            let most = [10, 3_000, 90_000][seed.below(3) as usize];
-            let new: Vec<_> = (model.next()..model.next() + 1 + seed.below(4))
-                .map(|index| entry(term, index, seed.below(most) as usize))
+            let bytes_max = [10, 3_000, 90_000][seed.below(3) as usize];
+            let new: Vec<_> = (model.next_index()..model.next_index() + 1 + seed.below(4))
+                .map(|index| entry(term, index, seed.below(bytes_max) as usize))
                 .collect();
             model.entries.extend(new.iter().cloned());
             log.append(&new)
@@ -204,13 +204,14 @@ fn step(
 
 /// Checks that the log has the state before or after the interrupted operation, or, for an append,
 /// some of the new entries. A purge may be lost.
-fn check_recovered(opened: &Opened, before: &Model, after: &Model) -> Model {
+fn check_recovered(opened: &OpenedLog, before: &Model, after: &Model) -> Model {
     assert!([before.vote, after.vote].contains(&opened.vote));
     assert!(opened.purged <= after.purged);
-    let now = Model { entries: opened.entries.clone(), purged: opened.purged, vote: opened.vote };
+    let recovered =
+        Model { entries: opened.entries.clone(), purged: opened.purged, vote: opened.vote };
     let seen: Vec<_> =
-        now.entries.iter().filter(|entry| entry.index >= after.purged.next_index()).collect();
-    let is = |model: &Model| {
+        recovered.entries.iter().filter(|entry| entry.index >= after.purged.next_index()).collect();
+    let matches_model = |model: &Model| {
         let mut model = model.clone();
         if let Some(purged) = after.purged {
             model.purge(purged);
@@ -219,8 +220,11 @@ fn check_recovered(opened: &Opened, before: &Model, after: &Model) -> Model {
     };
     let is_between = seen.len() > before.entries.len()
         && seen.iter().copied().eq(&after.entries[..seen.len().min(after.entries.len())]);
-    assert!(is(before) || is(after) || is_between, "{opened:?}\n{before:?}\n{after:?}");
-    now
+    assert!(
+        matches_model(before) || matches_model(after) || is_between,
+        "{opened:?}\n{before:?}\n{after:?}"
+    );
+    recovered
 }
 
 /// Runs operations until the power is cut or the log is closed.
@@ -243,23 +247,23 @@ fn run_until_end(
 
 #[test]
 fn acknowledged_operations_survive_power_cuts() {
-    let lives = std::env::var("NACRE_LOG_LIVES").map_or(RUNS, |text| text.parse().unwrap());
-    for life in 0..lives {
-        let mut seed = Seed(life);
+    let runs = std::env::var("NACRE_LOG_LIVES").map_or(RUNS, |text| text.parse().unwrap());
+    for run in 0..runs {
+        let mut seed = Seed(run);
         let mut files = disk();
         let (mut before, mut after) = (Model::default(), Model::default());
         for term in 1..6 {
             files.faults(|faults| faults.calls_left = Some(1 + seed.below(120)));
-            match opened(&files) {
+            match open_log(&files) {
                 Ok((log, opened)) => {
                     after = check_recovered(&opened, &before, &after);
                     run_until_end(log, &mut before, &mut after, term, &mut seed);
                 }
-                Err(fault) => assert!(files.is_off(), "life {life}: {fault}"),
+                Err(error) => assert!(files.is_off(), "life {run}: {error}"),
             }
             files = files.after_power_cut(&mut seed);
         }
-        let opened = opened(&files).unwrap_or_else(|fault| panic!("life {life}: {fault}")).1;
+        let opened = open_log(&files).unwrap_or_else(|error| panic!("life {run}: {error}")).1;
         check_recovered(&opened, &before, &after);
     }
 }

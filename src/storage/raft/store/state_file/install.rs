@@ -3,7 +3,7 @@
 
 use super::{Head, META, RECORDS, StateFile, check_totals, write_head, write_record};
 use crate::raft::encoding::{Totals, take_chunk};
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::store::redb_file::FileError;
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
@@ -11,7 +11,6 @@ use nacre_shards::durable::Record;
 use redb::WriteTransaction;
 use std::fmt;
 
-/// A snapshot that is being installed.
 pub struct Install {
     txn: WriteTransaction,
     totals: Totals,
@@ -24,10 +23,7 @@ impl fmt::Debug for Install {
 }
 
 impl StateFile {
-    /// Begins to install a snapshot. Drops one that was begun before.
-    ///
-    /// # Errors
-    /// Disk errors.
+    /// Begins to install a snapshot, aborting any installation in progress.
     pub fn begin_install(&mut self) -> Result<(), StoreError> {
         self.install = None;
         let mut txn = self.file.begin("install a snapshot")?;
@@ -42,8 +38,6 @@ impl StateFile {
         Ok(())
     }
 
-    /// Adds one chunk.
-    ///
     /// # Errors
     /// Disk errors; a wrong checksum. Then the snapshot is dropped.
     pub fn install_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
@@ -52,7 +46,7 @@ impl StateFile {
         };
         let records = take_chunk(chunk).map_err(|error| StoreError::Rejected(error.to_string()))?;
         let written = install.write_records(&records);
-        written.map_err(|broken| self.file.record_error("install a snapshot", broken))?;
+        written.map_err(|file_error| self.file.record_error("install a snapshot", file_error))?;
         self.install = Some(install);
         Ok(())
     }
@@ -79,7 +73,9 @@ impl StateFile {
             txn.commit()?;
             Ok(())
         })();
-        ended.map_err(|broken: FileError| self.file.record_error("install a snapshot", broken))
+        ended.map_err(|file_error: FileError| {
+            self.file.record_error("install a snapshot", file_error)
+        })
     }
 }
 

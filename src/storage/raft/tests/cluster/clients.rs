@@ -22,8 +22,8 @@ pub async fn write(members: Members, history: Rc<RefCell<History>>) -> Result<()
     let until = now() + FAULT_PERIOD + Duration::from_secs(CLIENTS as u64);
     loop {
         let is_last = now() > until;
-        let answered = write_once(&members, &history).await?;
-        if is_last && answered {
+        let applied = write_once(&members, &history).await?;
+        if is_last && applied {
             return Ok(());
         }
         if now() > until + 2 * WRITE_TIMEOUT {
@@ -42,7 +42,7 @@ async fn write_once(members: &Members, history: &RefCell<History>) -> Result<boo
     let seen = group.with(|state| state.version(key));
     let expected = random.random_bool(0.5).then_some(seen);
     let write = Write { number: history.borrow_mut().next_number(), key, expected };
-    let began = now();
+    let started_at = now();
     let result = with_timeout(WRITE_TIMEOUT, group.put(write.encode())).await;
     let is_same = members.incarnation(at) == Some(incarnation) && members.group(at).is_some();
     let response = match result {
@@ -53,7 +53,7 @@ async fn write_once(members: &Members, history: &RefCell<History>) -> Result<boo
         Some(Err(ProposeError::Interrupted(_))) => Observed::Unknown,
         Some(Err(_)) => Observed::Rejected,
     };
-    history.borrow_mut().add(write, began, now(), response);
+    history.borrow_mut().add(write, started_at, now(), response);
     let Observed::Applied(outcome) = response else { return Ok(false) };
     let version = group.with(|state| state.version(key));
     if version < outcome.version.max(seen) {

@@ -18,8 +18,8 @@ pub enum Observed {
 #[derive(Debug)]
 struct Entry {
     write: Write,
-    began: Instant,
-    ended: Instant,
+    started_at: Instant,
+    ended_at: Instant,
     observed: Observed,
 }
 
@@ -35,8 +35,14 @@ impl History {
         self.last_number
     }
 
-    pub fn add(&mut self, write: Write, began: Instant, ended: Instant, observed: Observed) {
-        self.entries.push(Entry { write, began, ended, observed });
+    pub fn add(
+        &mut self,
+        write: Write,
+        started_at: Instant,
+        ended_at: Instant,
+        observed: Observed,
+    ) {
+        self.entries.push(Entry { write, started_at, ended_at, observed });
     }
 
     /// Compares the observed outcomes with the writes that the group finally applied. Each
@@ -88,7 +94,7 @@ impl History {
             for earlier in &self.entries {
                 let is_earlier = earlier.write.key == later.write.key
                     && earlier.observed != Observed::Unknown
-                    && earlier.ended < later.began;
+                    && earlier.ended_at < later.started_at;
                 let Some((earlier_version, _)) = version(earlier).filter(|_| is_earlier) else {
                     continue;
                 };

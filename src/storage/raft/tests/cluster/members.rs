@@ -55,7 +55,6 @@ struct Member {
 /// The ids of successive members in the same slot differ by this.
 const ID_STRIDE: u64 = 10;
 
-/// Interval of trying to join the group.
 const JOIN_INTERVAL: Duration = Duration::from_millis(250);
 
 /// All members. Clones share their state.
@@ -173,7 +172,7 @@ impl Members {
             Ok(group) => group,
             // It lost power in the meantime.
             Err(_) if self.incarnation(at) != Some(incarnation) => return Ok(()),
-            Err(fault) => return Err(format!("member {at} does not start: {fault}")),
+            Err(open_error) => return Err(format!("member {at} does not start: {open_error}")),
         };
         let member = &mut self.0.members.borrow_mut()[at];
         if member.incarnation == incarnation {
@@ -202,8 +201,8 @@ impl Members {
     /// Whether all members serve and vote.
     fn all_voting(&self) -> bool {
         let members = self.0.members.borrow();
-        let votes = |of: &Group<Registers>| of.join_status() == JoinStatus::Member;
-        members.iter().all(|of| of.group.as_ref().is_some_and(votes))
+        let votes = |item: &Group<Registers>| item.join_status() == JoinStatus::Member;
+        members.iter().all(|item| item.group.as_ref().is_some_and(votes))
     }
 
     /// Cuts a member's power. Unsynced writes may be lost.
@@ -265,13 +264,13 @@ impl Members {
                 self.kill(at);
                 self.start_later(at, down_ms);
             }
-            // More than one lost disk at a time may be a majority.
+            // Losing more than one disk at a time could lose the quorum.
             Fault::Replace { .. } if !self.all_voting() => {}
             Fault::Replace { down_ms } => {
                 self.0.summary.borrow_mut().replaced += 1;
                 self.kill(at);
-                let of = &mut self.0.members.borrow_mut()[at];
-                (of.id, of.disk) = (of.id + ID_STRIDE, SimFiles::default());
+                let member = &mut self.0.members.borrow_mut()[at];
+                (member.id, member.disk) = (member.id + ID_STRIDE, SimFiles::default());
                 self.start_later(at, down_ms);
             }
             Fault::Stall { ms } => {
@@ -313,7 +312,7 @@ impl Members {
         self.network().heal();
         sleep(Duration::from_secs(6)).await;
         match self.0.failure.take() {
-            Some(why) => Err(why),
+            Some(reason) => Err(reason),
             None => Ok(()),
         }
     }
@@ -323,7 +322,9 @@ impl Members {
         let until = now() + time;
         loop {
             let states: Vec<Option<State>> = (0..self.count())
-                .map(|at| self.group(at).map(|(group, _)| group.with(|of| of.state.clone())))
+                .map(|at| {
+                    self.group(at).map(|(group, _)| group.with(|registers| registers.state.clone()))
+                })
                 .collect();
             // There are no more writes, so equal states are final.
             let commits: Vec<_> = (0..self.count())
@@ -341,7 +342,6 @@ impl Members {
         }
     }
 
-    /// Stops all members.
     pub async fn stop_all(&self) {
         for at in 0..self.count() {
             let group = self.0.members.borrow_mut()[at].group.take();

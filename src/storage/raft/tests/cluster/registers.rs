@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 pub type State = BTreeMap<u8, Vec<u64>>;
 
-/// A write, as it is proposed.
 #[derive(Debug, Clone, Copy)]
 pub struct Write {
     pub number: u64,

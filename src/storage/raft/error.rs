@@ -28,7 +28,6 @@ impl StoreError {
         ))
     }
 
-    /// The message for the operator.
     pub fn message(&self) -> &str {
         match self {
             StoreError::Full(text)

@@ -47,19 +47,19 @@ pub enum CallDecision {
 
 /// What a call waits for.
 #[derive(Debug, Clone, Copy)]
-enum Decider {
+enum WaitKind {
     Passwords,
     Policy,
     ReadIndex,
 }
 
-impl Decider {
+impl WaitKind {
     /// Maximum number of deferred calls, and their total bytes.
     const fn limits(self) -> (usize, usize) {
         match self {
-            Decider::Passwords => (PASSWORD_CALLS_MAX, PASSWORD_CALL_BYTES_MAX),
-            Decider::Policy => (POLICY_CALLS_MAX, POLICY_CALL_BYTES_MAX),
-            Decider::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
+            WaitKind::Passwords => (PASSWORD_CALLS_MAX, PASSWORD_CALL_BYTES_MAX),
+            WaitKind::Policy => (POLICY_CALLS_MAX, POLICY_CALL_BYTES_MAX),
+            WaitKind::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
         }
     }
 }
@@ -72,10 +72,10 @@ pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
 
 /// The deferred calls of one core; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct DeferredCalls(Rc<Shared>);
+pub struct DeferredCalls(Rc<DeferredState>);
 
 #[derive(Debug)]
-struct Shared {
+struct DeferredState {
     core_waker: Arc<CoreWaker>,
     read_barrier: Option<ReadBarrier>,
     inner: RefCell<Inner>,
@@ -83,15 +83,15 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Inner {
-    ready: VecDeque<(Decider, DeferredCall, CallDecision)>,
-    /// Number of calls and bytes, by [`Decider`].
+    ready: VecDeque<(WaitKind, DeferredCall, CallDecision)>,
+    /// Number of calls and bytes, by [`WaitKind`].
     waiting: [(usize, usize); 3],
 }
 
 impl DeferredCalls {
     /// `core_waker` wakes the core's reactor. `read_barrier` is `None` on a standalone node.
     pub fn new(core_waker: Arc<CoreWaker>, read_barrier: Option<ReadBarrier>) -> Self {
-        Self(Rc::new(Shared { core_waker, read_barrier, inner: RefCell::default() }))
+        Self(Rc::new(DeferredState { core_waker, read_barrier, inner: RefCell::default() }))
     }
 
     /// The core's read barrier; `None` on a standalone node.
@@ -120,17 +120,16 @@ impl DeferredCalls {
     pub fn linearize(
         &self,
         barrier: &ReadBarrier,
-        held: DeferredCall,
-        consulted: Option<Box<[bool]>>,
+        call: DeferredCall,
+        policy_decisions: Option<Box<[bool]>>,
     ) -> Option<Effect> {
-        let (conn, stream, waiting) = (held.conn, held.stream, barrier.clone());
-        let is_held = self.defer(Decider::ReadIndex, held, async move {
-            waiting
-                .wait()
-                .await
-                .map_or_else(CallDecision::ReadFailed, |()| CallDecision::Linearized(consulted))
+        let (conn, stream, read_barrier) = (call.conn, call.stream, barrier.clone());
+        let is_deferred = self.defer(WaitKind::ReadIndex, call, async move {
+            read_barrier.wait().await.map_or_else(CallDecision::ReadFailed, |()| {
+                CallDecision::Linearized(policy_decisions)
+            })
         });
-        (!is_held).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
+        (!is_deferred).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
     }
 
     /// Defers a call while its password is verified. Returns false if the limit is reached.
@@ -139,10 +138,10 @@ impl DeferredCalls {
         authenticator: &Authenticator,
         credentials: OwnedCredentials,
         from: IpAddr,
-        held: DeferredCall,
+        call: DeferredCall,
     ) -> bool {
         let authenticator = authenticator.clone();
-        self.defer(Decider::Passwords, held, async move {
+        self.defer(WaitKind::Passwords, call, async move {
             match authenticator.verify_credentials(&credentials.borrowed(), from).await {
                 Ok(_) => CallDecision::Authenticated,
                 Err(denial) => CallDecision::Denied(denial),
@@ -154,13 +153,13 @@ impl DeferredCalls {
     pub fn check_policy(
         &self,
         authenticator: &Authenticator,
-        questions: Vec<Option<AuthzCheck>>,
+        checks: Vec<Option<AuthzCheck>>,
         from: IpAddr,
-        held: DeferredCall,
+        call: DeferredCall,
     ) -> bool {
         let authenticator = authenticator.clone();
-        self.defer(Decider::Policy, held, async move {
-            match authenticator.run_policy_checks(&questions, from).await {
+        self.defer(WaitKind::Policy, call, async move {
+            match authenticator.run_policy_checks(&checks, from).await {
                 Ok(decisions) => CallDecision::PolicyChecked(decisions),
                 Err(denial) => CallDecision::Denied(denial),
             }
@@ -169,24 +168,24 @@ impl DeferredCalls {
 
     fn defer(
         &self,
-        decider: Decider,
-        held: DeferredCall,
+        kind: WaitKind,
+        call: DeferredCall,
         decision: impl Future<Output = CallDecision> + 'static,
     ) -> bool {
         {
             let mut inner = self.0.inner.borrow_mut();
-            let (calls, bytes) = &mut inner.waiting[decider as usize];
-            let (calls_max, bytes_max) = decider.limits();
-            if *calls >= calls_max || *bytes + held.bytes.len() > bytes_max {
+            let (calls, bytes) = &mut inner.waiting[kind as usize];
+            let (calls_max, bytes_max) = kind.limits();
+            if *calls >= calls_max || *bytes + call.bytes.len() > bytes_max {
                 return false;
             }
             *calls += 1;
-            *bytes += held.bytes.len();
+            *bytes += call.bytes.len();
         }
         let calls = self.clone();
         executor::spawn(async move {
             let decision = decision.await;
-            calls.0.inner.borrow_mut().ready.push_back((decider, held, decision));
+            calls.0.inner.borrow_mut().ready.push_back((kind, call, decision));
             calls.0.core_waker.wake_if_asleep();
         })
         .detach();
@@ -196,11 +195,11 @@ impl DeferredCalls {
     /// The next call that has a decision.
     pub fn take(&self) -> Option<(DeferredCall, CallDecision)> {
         let mut inner = self.0.inner.borrow_mut();
-        let (decider, held, decision) = inner.ready.pop_front()?;
-        let (calls, bytes) = &mut inner.waiting[decider as usize];
+        let (kind, call, decision) = inner.ready.pop_front()?;
+        let (calls, bytes) = &mut inner.waiting[kind as usize];
         *calls -= 1;
-        *bytes -= held.bytes.len();
-        Some((held, decision))
+        *bytes -= call.bytes.len();
+        Some((call, decision))
     }
 
     /// True if no decision is ready.

@@ -3,10 +3,10 @@
 use super::reference::{TOLERATED, UNSUPPORTED};
 use super::{NEWER, USED, relaxed};
 
-/// Largest number of missing, surplus, wrong or swapped characters in a misspelling.
+/// Maximum edit distance of a misspelling.
 const TYPO_EDITS_MAX: usize = 2;
 
-/// Shortest name for which so few edits are significant.
+/// Shorter names are never treated as misspellings.
 const TYPO_CHARACTERS_MIN: usize = 8;
 
 /// The known key with the most similar name; `None` if less than half of it matches.
@@ -35,13 +35,13 @@ fn closest(
     known: impl Iterator<Item = (&'static str, &'static str)>,
 ) -> Option<(usize, &'static str)> {
     let name = relaxed(name);
-    let most = name.len() / 2;
+    let edits_max = name.len() / 2;
     known
         .map(|(known, key)| (relaxed(known), key))
-        .filter(|(known, _)| known.len().abs_diff(name.len()) <= most)
+        .filter(|(known, _)| known.len().abs_diff(name.len()) <= edits_max)
         .map(|(known, key)| (strsim::osa_distance(&known, &name), key))
         .min_by_key(|(edits, _)| *edits)
-        .filter(|(edits, _)| *edits <= most)
+        .filter(|(edits, _)| *edits <= edits_max)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Further calls on the connections of a crowd: queries, pages of the service list, short
+//! Additional calls on the connections of a client group: queries, pages of the service list, short
 //! registrations.
 //!
 //! Calls start on a fixed schedule, round-robin over the clients, and latency counts from the time
@@ -6,7 +6,7 @@
 //! requests a page of the list, and two register an instance of another service, which is
 //! deregistered immediately.
 
-use super::{Crowd, EventContext, EventLoop, STARTS_PER_TURN, TAG_MIX};
+use super::{ClientGroup, EventContext, EventLoop, STARTS_PER_TURN, TAG_MIX};
 use crate::check::ResponseChecker;
 use crate::report::Report;
 use crate::scenario::feed;
@@ -43,35 +43,34 @@ const KINDS: [(&str, &str, &str); 4] = [
 ];
 
 /// The schedule and the results of these calls.
-pub(in crate::scenario) struct Mix {
+pub(in crate::scenario) struct MixedCalls {
     schedule: Schedule,
     rate: usize,
     run: String,
     series: [Series; 4],
     checkers: [ResponseChecker; 4],
     /// Query responses with a list that is neither current nor explained by a change in progress.
-    behind: u64,
+    stale: u64,
     wrong: u64,
     skipped: u64,
 }
 
-impl Mix {
-    /// `rate` calls per second, starting with [`Mix::measure`].
+impl MixedCalls {
+    /// `rate` calls per second, starting with [`MixedCalls::start_measurement`].
     pub(in crate::scenario) fn new(rate: usize, run: &str) -> Self {
         Self {
             schedule: Schedule::new(Duration::ZERO, 0, 0),
             rate,
             run: format!("{run}-visit"),
             series: Default::default(),
-            checkers: KINDS.map(|(_, _, answer)| ResponseChecker::success(answer)),
-            behind: 0,
+            checkers: KINDS.map(|(_, _, response)| ResponseChecker::success(response)),
+            stale: 0,
             wrong: 0,
             skipped: 0,
         }
     }
 
-    /// Starts the calls and their measurement.
-    pub(in crate::scenario) fn measure(&mut self, time: Duration, now_ns: u64) {
+    pub(in crate::scenario) fn start_measurement(&mut self, time: Duration, now_ns: u64) {
         self.schedule = Schedule::new(Duration::from_secs(1), self.rate, now_ns);
         self.series.iter_mut().for_each(|series| series.begin(now_ns, time));
     }
@@ -81,15 +80,15 @@ impl Mix {
     }
 
     /// Starts the calls that are due, and returns when the next one is due.
-    pub(super) fn start_due(&mut self, crowd: &Crowd, drive: &mut EventLoop) -> u64 {
+    pub(super) fn start_due(&mut self, group: &ClientGroup, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.schedule.next(drive.now_ns()) else { break };
-            let client = (number % crowd.topology.clients as u64) as u32;
+            let client = (number % group.topology.clients as u64) as u32;
             let kind = ORDER[number as usize % ORDER.len()];
-            let at = number as usize % crowd.topology.each;
+            let at = number as usize % group.topology.per_client;
             let message = match kind {
-                QUERY => query(crowd, client, at),
-                LIST => page(crowd, number),
+                QUERY => query_request(group, client, at),
+                LIST => page_request(group, number),
                 _ => self.instance_request(client, "registerInstance"),
             };
             let tag = TAG_MIX | kind << 8 | (at as u32) << 16;
@@ -109,7 +108,7 @@ impl Mix {
 
     pub(super) fn on_response(
         &mut self,
-        crowd: &mut Crowd,
+        group: &mut ClientGroup,
         cx: &mut EventContext<'_>,
         tag: u32,
         intended_ns: u64,
@@ -117,10 +116,10 @@ impl Mix {
     ) {
         let kind = (tag >> 8 & 0xff) as usize;
         let Some(checker) = self.checkers.get_mut(kind) else { return };
-        let good = checker.check(message);
+        let is_valid = checker.check(message);
         self.series[kind].record(cx.now_ns, cx.now_ns - intended_ns);
-        if good && kind as u32 == QUERY {
-            self.check_list(crowd, cx.client, (tag >> 16) as usize, message);
+        if is_valid && kind as u32 == QUERY {
+            self.check_list(group, cx.client, (tag >> 16) as usize, message);
         }
         if kind as u32 == REGISTER {
             let message = self.instance_request(cx.client, "deregisterInstance");
@@ -130,13 +129,15 @@ impl Mix {
     }
 
     /// Checks the list in a query response: the right service, all its hosts, and current.
-    fn check_list(&mut self, crowd: &mut Crowd, client: u32, at: usize, message: &[u8]) {
+    fn check_list(&mut self, group: &mut ClientGroup, client: u32, at: usize, message: &[u8]) {
         let body = nacre_client::envelope::decode(message).map(|payload| payload.body);
-        let list = body.ok().and_then(|body| crowd.lists.read(body));
-        let service = crowd.topology.subscribed(client as usize, at);
-        match list.filter(|list| list.is_complete(service, crowd.topology.subscribers(service))) {
+        let list = body.ok().and_then(|body| group.lists.read(body));
+        let service = group.topology.subscribed_service(client as usize, at);
+        match list
+            .filter(|list| list.is_complete(service, group.topology.subscriber_count(service)))
+        {
             None => self.wrong += 1,
-            Some(list) => self.behind += u64::from(!crowd.oracle.allows(&list)),
+            Some(list) => self.stale += u64::from(!group.oracle.allows(&list)),
         }
     }
 
@@ -145,7 +146,7 @@ impl Mix {
             report.series(name, label, series);
         }
         // A push may arrive before an earlier response on another connection.
-        report.count("answers_behind", self.behind, "answers a push had overtaken");
+        report.count("answers_behind", self.stale, "answers a push had overtaken");
         let counts = [
             (self.wrong, "queries answered with another or a partial list"),
             (self.skipped, "calls left out: no room on their connection"),
@@ -155,19 +156,19 @@ impl Mix {
     }
 }
 
-fn query(crowd: &Crowd, client: u32, at: usize) -> Vec<u8> {
-    let service = crowd.topology.subscribed(client as usize, at);
+fn query_request(group: &ClientGroup, client: u32, at: usize) -> Vec<u8> {
+    let service = group.topology.subscribed_service(client as usize, at);
     Script::message(&ServiceQueryRequest {
         namespace: Some("public".into()),
-        service_name: Some(feed::service_name(&crowd.settings.run, service)),
+        service_name: Some(feed::service_name(&group.settings.run, service)),
         group_name: Some("DEFAULT_GROUP".into()),
         cluster: Some(String::new()),
         ..ServiceQueryRequest::default()
     })
 }
 
-fn page(crowd: &Crowd, number: u64) -> Vec<u8> {
-    let pages = crowd.topology.services().div_ceil(PAGE_SIZE) as u64;
+fn page_request(group: &ClientGroup, number: u64) -> Vec<u8> {
+    let pages = group.topology.services().div_ceil(PAGE_SIZE) as u64;
     Script::message(&ServiceListRequest {
         namespace: Some("public".into()),
         service_name: Some(String::new()),

@@ -28,7 +28,7 @@ pub use verify::Verification;
 const AWAITING_RESTORE: &str = "rows have vanished without history, as during a restore; they are \
                                 served for up to 30 s more";
 
-/// Rows of history that were seen.
+/// The history rows that were already seen.
 #[derive(Debug, Default)]
 struct Tail {
     last: u64,
@@ -38,7 +38,6 @@ struct Tail {
 
 type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
 
-/// Tracks the contents of the database.
 #[derive(Debug)]
 pub struct TableWatcher {
     tenants: Tenants,
@@ -61,7 +60,7 @@ pub struct TableWatcher {
     restore_until: Option<Instant>,
 }
 
-/// Where changes go.
+/// Receives changed rows.
 pub type Sink<'a> = &'a mut dyn FnMut(Vec<StoredRow>);
 
 impl TableWatcher {
@@ -83,10 +82,7 @@ impl TableWatcher {
         }
     }
 
-    /// Reads everything, for a start.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Reads all tables at startup.
     pub fn load(
         &mut self,
         session: &mut dyn Session,
@@ -120,26 +116,27 @@ impl TableWatcher {
         sink: Sink<'_>,
     ) -> Result<(), SqlError> {
         // Configs of the default namespace may have two rows, on different pages.
-        let mut halves: HashMap<ConfigKey, Entry> = HashMap::new();
+        let mut unpaired: HashMap<ConfigKey, Entry> = HashMap::new();
         let (mut after, mut count) = (0, CONFIGS_PER_PAGE);
         while count == CONFIGS_PER_PAGE {
             count = 0;
-            // Contents are held as readers will have them, and never twice: a page may have 1 GB.
+            // Contents are held in their served form, and never twice: a page may have 1 GB.
             let mut ready = Vec::new();
             let page = [after.into(), CONFIGS_PER_PAGE.into()];
             session.each(sql::CONFIGS, &page, &mut |row| {
-                let found = rows::config(row, self.tenants);
-                (count, after) = (count + 1, found.mark.id);
-                self.configs.record(&found.mark);
-                let Some(key) = found.mark.key.clone().filter(|key| !separate.contains(key)) else {
+                let config = rows::config(row, self.tenants);
+                (count, after) = (count + 1, config.mark.id);
+                self.configs.record(&config.mark);
+                let Some(key) = config.mark.key.clone().filter(|key| !separate.contains(key))
+                else {
                     return;
                 };
-                let mut entry = halves.remove(&key).unwrap_or_else(|| Entry::new(key.clone()));
-                entry.formals.push(found);
+                let mut entry = unpaired.remove(&key).unwrap_or_else(|| Entry::new(key.clone()));
+                entry.formals.push(config);
                 if entry.needs_history() || self.slots.contains_key(&key) {
                     separate.insert(key);
                 } else if entry.formals.len() == 1 && self.tenants.has_two_names(&key) {
-                    halves.insert(key, entry);
+                    unpaired.insert(key, entry);
                 } else {
                     ready.push(self.observe(&entry));
                 }
@@ -147,15 +144,15 @@ impl TableWatcher {
             sink(ready);
         }
         let tenants = self.tenants;
-        if halves.values().any(|entry| entry.may_have_leftovers(tenants)) {
+        if unpaired.values().any(|entry| entry.may_have_leftovers(tenants)) {
             let deleted = self.deleted_by_nacos_2(session)?;
             let needs_history = |key: &ConfigKey, entry: &mut Entry| {
                 let is_copy = entry.formals.iter().any(|row| row.origin.is_copy);
                 entry.may_have_leftovers(tenants) && (is_copy || deleted.contains(key))
             };
-            separate.extend(halves.extract_if(needs_history).map(|(key, _)| key));
+            separate.extend(unpaired.extract_if(needs_history).map(|(key, _)| key));
         }
-        sink(halves.values().map(|entry| self.observe(entry)).collect());
+        sink(unpaired.values().map(|entry| self.observe(entry)).collect());
         Ok(())
     }
 
@@ -174,7 +171,7 @@ impl TableWatcher {
         Ok(deleted)
     }
 
-    /// Compares all pages without pauses: much may have changed, or the server is another one.
+    /// Compares all pages without pauses, after many changes or a failover.
     pub fn resync(&mut self) {
         self.configs.restart();
         self.grays.restart();
@@ -208,7 +205,7 @@ impl TableWatcher {
     /// Reads the changes since the last poll.
     ///
     /// # Errors
-    /// See [`SqlError`]. A lock is reported after the tables that are not locked were read.
+    /// A lock timeout is reported only after the unlocked tables were read.
     pub fn poll(
         &mut self,
         session: &mut dyn Session,
@@ -322,7 +319,7 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// Records the rows of a config, and returns what readers are to see.
+    /// Records the rows of a config, and returns the row to serve.
     fn observe(&mut self, entry: &Entry) -> StoredRow {
         let key = &entry.key;
         for slot in self.slots.remove(key).unwrap_or_default() {
@@ -346,8 +343,8 @@ impl TableWatcher {
         entry.row()
     }
 
-    /// Records the result of our own transaction, and returns what readers are to see.
-    pub fn wrote(
+    /// Records the result of our own transaction, and returns the rows to serve.
+    pub fn record_write(
         &mut self,
         mut rows: Vec<StoredRow>,
         entries: &[Entry],
@@ -356,8 +353,8 @@ impl TableWatcher {
         self.tail.seen.extend(history);
         for row in &rows {
             match small_row_key(row) {
-                Some(place) if *row == row.deleted() => _ = self.small.remove(&place),
-                Some(place) => _ = self.small.insert(place, row.clone()),
+                Some(key) if *row == row.deleted() => _ = self.small.remove(&key),
+                Some(key) => _ = self.small.insert(key, row.clone()),
                 None => {}
             }
         }
@@ -405,18 +402,19 @@ impl TableWatcher {
         let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
         self.account_problems = accounts.problems;
-        let now: SmallRows =
+        let current: SmallRows =
             rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
-        let occupancy = (Occupancy::new(self.small.values()), Occupancy::new(now.values()));
+        let occupancy = (Occupancy::new(self.small.values()), Occupancy::new(current.values()));
         if self.emptied.keeps_rows(session, occupancy, probed, (poll_start, may_restore))? {
             return Ok(());
         }
         let is_new =
-            |(place, row): &(&(u8, Box<str>), &StoredRow)| self.small.get(*place) != Some(*row);
-        let mut changed: Vec<_> = now.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
-        let gone = self.small.iter().filter(|(place, _)| !now.contains_key(*place));
-        changed.extend(gone.map(|(_, row)| row.deleted()));
-        self.small = now;
+            |(key, row): &(&(u8, Box<str>), &StoredRow)| self.small.get(*key) != Some(*row);
+        let mut changed: Vec<_> =
+            current.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
+        let removed = self.small.iter().filter(|(key, _)| !current.contains_key(*key));
+        changed.extend(removed.map(|(_, row)| row.deleted()));
+        self.small = current;
         sink(changed);
         Ok(())
     }

@@ -1,24 +1,24 @@
 //! Assigns instances and subscriptions to services by arithmetic, without tables.
 
-/// Distributes clients over services. Each client publishes and subscribes in `each` services; each
-/// service has `per_service` publishers and as many subscribers.
+/// Distributes clients over services. Each client publishes and subscribes in `per_client`
+/// services; each service has `per_service` publishers and as many subscribers.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct Topology {
     pub(super) clients: usize,
-    pub(super) each: usize,
+    pub(super) per_client: usize,
     pub(super) per_service: usize,
 }
 
 impl Topology {
-    pub(in crate::scenario) fn new(clients: usize, each: usize, per_service: usize) -> Self {
-        let (clients, each) = (clients.max(1), each.max(1));
+    pub(in crate::scenario) fn new(clients: usize, per_client: usize, per_service: usize) -> Self {
+        let (clients, per_client) = (clients.max(1), per_client.max(1));
         // A client must not be assigned to a service twice.
-        Self { clients, each, per_service: per_service.clamp(1, clients) }
+        Self { clients, per_client, per_service: per_service.clamp(1, clients) }
     }
 
     /// The number of instances, which equals the number of subscriptions.
     pub(super) fn instances(&self) -> usize {
-        self.clients * self.each
+        self.clients * self.per_client
     }
 
     pub(super) fn services(&self) -> usize {
@@ -30,7 +30,6 @@ impl Topology {
         at * self.clients + client
     }
 
-    /// The service an instance belongs to.
     pub(super) fn service_of(&self, instance: usize) -> usize {
         instance / self.per_service
     }
@@ -39,24 +38,22 @@ impl Topology {
     /// client's own service. With more the services belong to other clients, as for a real
     /// consumer.
     fn subscription(&self, client: usize, at: usize) -> usize {
-        let shift = if self.each == 1 { 0 } else { self.instances() / 2 + self.per_service };
+        let shift = if self.per_client == 1 { 0 } else { self.instances() / 2 + self.per_service };
         (self.instance(client, at) + shift) % self.instances()
     }
 
-    /// The service of a client's subscription.
-    pub(super) fn subscribed(&self, client: usize, at: usize) -> usize {
+    pub(super) fn subscribed_service(&self, client: usize, at: usize) -> usize {
         self.service_of(self.subscription(client, at))
     }
 
     /// The index of a service among the client's subscriptions, and that of the client among the
     /// service's subscribers.
     pub(super) fn find(&self, client: usize, service: usize) -> Option<(usize, usize)> {
-        let at = (0..self.each).find(|at| self.subscribed(client, *at) == service)?;
+        let at = (0..self.per_client).find(|at| self.subscribed_service(client, *at) == service)?;
         Some((at, self.subscription(client, at) % self.per_service))
     }
 
-    /// The number of subscribers of a service.
-    pub(super) fn subscribers(&self, service: usize) -> usize {
+    pub(super) fn subscriber_count(&self, service: usize) -> usize {
         self.per_service.min(self.instances() - service * self.per_service)
     }
 }
@@ -72,7 +69,7 @@ mod tests {
             let mut seen = vec![Vec::new(); topology.services()];
             for client in 0..clients {
                 for at in 0..each {
-                    let service = topology.subscribed(client, at);
+                    let service = topology.subscribed_service(client, at);
                     let (found, rank) = topology.find(client, service).unwrap();
                     assert_eq!(found, at, "a client subscribes once to a service");
                     assert!(!seen[service].contains(&rank));
@@ -80,8 +77,8 @@ mod tests {
                 }
             }
             for (service, ranks) in seen.iter().enumerate() {
-                assert_eq!(ranks.len(), topology.subscribers(service));
-                assert!(ranks.iter().all(|rank| *rank < topology.subscribers(service)));
+                assert_eq!(ranks.len(), topology.subscriber_count(service));
+                assert!(ranks.iter().all(|rank| *rank < topology.subscriber_count(service)));
             }
             let own = (0..each).map(|at| topology.service_of(topology.instance(0, at)));
             let own: std::collections::BTreeSet<_> = own.collect();
@@ -93,8 +90,8 @@ mod tests {
     fn single_subscription_is_to_the_own_service() {
         let topology = Topology::new(100, 1, 10);
         assert!(
-            (0..100)
-                .all(|c| topology.subscribed(c, 0) == topology.service_of(topology.instance(c, 0)))
+            (0..100).all(|c| topology.subscribed_service(c, 0)
+                == topology.service_of(topology.instance(c, 0)))
         );
     }
 }

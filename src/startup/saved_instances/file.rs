@@ -61,9 +61,6 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
 }
 
 /// Encrypts the chunks of a file that was written in plaintext.
-///
-/// # Errors
-/// Disk errors.
 pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file is not loaded either, and the first snapshot replaces it.

@@ -16,7 +16,6 @@ pub const FILE: &str = "first-administrator.token";
 /// Random bytes in the token; hex encoding doubles the length.
 const SECRET_BYTES: usize = 32;
 
-/// The token of this data directory.
 pub struct BootstrapToken {
     path: PathBuf,
     text: String,
@@ -51,8 +50,6 @@ impl BootstrapToken {
         candidate.len() == self.text.len() && differences == 0
     }
 
-    /// Writes the token to its file.
-    ///
     /// # Errors
     /// The file cannot be written; then the first administrator can only be created from localhost.
     pub fn save(&self) -> io::Result<()> {

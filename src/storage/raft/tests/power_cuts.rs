@@ -75,10 +75,10 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
     let ranges = ExpectedRanges::default();
     for cut in 0..CUTS_PER_DISK {
         // With few calls, the power cut hits the creation of the files.
-        let most = if seed.below(4) == 0 { 60 } else { 600 };
-        let fails = (seed.below(3) == 0).then(|| seed.below(most / 3));
+        let calls_max = if seed.below(4) == 0 { 60 } else { 600 };
+        let fails = (seed.below(3) == 0).then(|| seed.below(calls_max / 3));
         files.faults(|faults| {
-            faults.calls_left = Some(1 + seed.below(most));
+            faults.calls_left = Some(1 + seed.below(calls_max));
             faults.syncs_left = fails;
             faults.sync_lies = sync_lies;
         });
@@ -103,9 +103,9 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
                 with_timeout(maintenance).await.unwrap();
                 with_timeout(group.stop()).await;
             }
-            Err(fault) => {
+            Err(error) => {
                 let has_failed = files.faults(|faults| faults.syncs_left != fails);
-                assert!(files.is_off() || has_failed, "cut {cut}: refused to start: {fault}");
+                assert!(files.is_off() || has_failed, "cut {cut}: refused to start: {error}");
             }
         }
         // After a failed fsync the machine may keep running, so that the next start finds pages
@@ -115,7 +115,7 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
     }
     let group = match open(&files).await {
         Ok(group) => group,
-        Err(fault) => panic!("after the last cut: {fault}"),
+        Err(error) => panic!("after the last cut: {error}"),
     };
     check(&group, &ranges);
     with_timeout(group.stop()).await;

@@ -1,9 +1,10 @@
-//! The phases of a run with a crowd: connect, hold with changes, settle; and the cost of each.
+//! The phases of a run with a client group: connect, hold with changes, converge; and the cost of
+//! each.
 
 use super::redo::{self, Redo};
-use super::{Crowd, CrowdSettings, EventLoop};
+use super::{ClientGroup, EventLoop, GroupSettings};
 use crate::report::Report;
-use crate::scenario::{Costs, Target};
+use crate::scenario::{CostSnapshot, Target};
 use std::io;
 use std::time::Duration;
 
@@ -18,54 +19,53 @@ pub(in crate::scenario) struct Phases {
     pub(in crate::scenario) hold: Duration,
 }
 
-/// A crowd and its event loop.
-pub(in crate::scenario) struct ConnectedCrowd {
-    pub(in crate::scenario) crowd: Crowd,
+pub(in crate::scenario) struct ConnectedGroup {
+    pub(in crate::scenario) group: ClientGroup,
     pub(in crate::scenario) drive: EventLoop,
 }
 
 /// Connects this thread's share of the clients, and reports the cost of setting up and of holding a
 /// client. Each thread has its own services. In a cluster the clients fail over.
 pub(in crate::scenario) fn connect(
-    settings: CrowdSettings,
+    settings: GroupSettings,
     phases: &Phases,
     target: &Target,
     report: &mut Report,
-) -> io::Result<ConnectedCrowd> {
+) -> io::Result<ConnectedGroup> {
     let team = &target.team;
     let (all, per_service) = (settings.clients, settings.per_service.min(settings.clients));
     target.check_divisible(all / per_service.max(1), "services")?;
     let clients = team.share(all);
-    let (changers, run) = (team.share(settings.changers), team.name(&settings.run));
-    let settings = CrowdSettings { clients, changers, run, ..settings };
+    let (changers, run) = (team.share(settings.changers), team.name_prefix(&settings.run));
+    let settings = GroupSettings { clients, changers, run, ..settings };
     let mut drive = target.event_loop("naming", clients)?;
-    let mut crowd = Crowd::new(settings);
+    let mut group = ClientGroup::new(settings);
     if target.node_count() > 1 {
-        crowd.redo = Some(Redo::new(clients, redo::PERIOD));
+        group.redo = Some(Redo::new(clients, redo::PERIOD));
     }
     let server = target.server.as_ref();
     let warm = team.share(phases.warmup_clients).min(clients);
-    crowd.grow(warm, &mut drive)?;
-    crowd.barrier(team, &mut drive)?;
-    crowd.hold(phases.settle, &mut drive)?;
-    let first = Costs::now(server, &drive)?;
-    crowd.grow(clients, &mut drive)?;
-    crowd.barrier(team, &mut drive)?;
-    let complete = Costs::now(server, &drive)?;
-    crowd.hold(phases.settle, &mut drive)?;
-    let held = Costs::now(server, &drive)?;
+    group.connect_up_to(warm, &mut drive)?;
+    group.barrier(team, &mut drive)?;
+    group.hold(phases.settle, &mut drive)?;
+    let first = CostSnapshot::now(server, &drive)?;
+    group.connect_up_to(clients, &mut drive)?;
+    group.barrier(team, &mut drive)?;
+    let complete = CostSnapshot::now(server, &drive)?;
+    group.hold(phases.settle, &mut drive)?;
+    let held = CostSnapshot::now(server, &drive)?;
     let grown = clients - warm;
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (complete.at_ns - first.at_ns).max(1) as f64;
         report.figure("whole_clients_per_s", rate, "complete clients/s", format!("{rate:.0}"));
-        complete.report_each(&first, "whole_client", grown as u64, report);
+        complete.report_cpu_per_item(&first, "whole_client", grown as u64, report);
         complete.note_bottleneck(&first, "the set-up rate", report);
     }
     held.report_memory(&first, grown, report);
-    Ok(ConnectedCrowd { crowd, drive })
+    Ok(ConnectedGroup { group, drive })
 }
 
-impl ConnectedCrowd {
+impl ConnectedGroup {
     /// Runs the measured part, then checks the lists and reports all results.
     pub(in crate::scenario) fn hold(
         &mut self,
@@ -73,18 +73,18 @@ impl ConnectedCrowd {
         target: &Target,
         report: &mut Report,
     ) -> io::Result<()> {
-        let Self { crowd, drive } = self;
+        let Self { group, drive } = self;
         let server = target.server.as_ref();
-        crowd.measure(phases.hold, drive);
-        let before = Costs::now(server, drive)?;
-        let keepalives = crowd.keepalives_done;
-        crowd.hold(phases.hold, drive)?;
-        let after = Costs::now(server, drive)?;
-        let keepalives = crowd.keepalives_done - keepalives;
+        group.start_measurement(phases.hold, drive);
+        let before = CostSnapshot::now(server, drive)?;
+        let keepalives = group.keepalives_done;
+        group.hold(phases.hold, drive)?;
+        let after = CostSnapshot::now(server, drive)?;
+        let keepalives = group.keepalives_done - keepalives;
         report.count("clients_held", drive.ready() as u64, "clients held");
-        if let Some(redo) = &crowd.redo {
+        if let Some(redo) = &group.redo {
             report.count("asked_to_leave", redo.redirected, "clients redirected");
-            report.count("clients_returned", redo.failover.returned, "clients failed over");
+            report.count("clients_returned", redo.failover.recovered, "clients failed over");
         }
         after.report_server(&before, Some(("keepalive", keepalives)), report);
         after.report_own(&before, report);
@@ -93,8 +93,8 @@ impl ConnectedCrowd {
 
     /// Waits for the final state and reports the results.
     pub(in crate::scenario) fn finish(&mut self, report: &mut Report) -> io::Result<()> {
-        let behind = self.crowd.settle(&mut self.drive)?;
-        self.crowd.report(behind, &mut self.drive, report);
+        let stale = self.group.wait_for_convergence(&mut self.drive)?;
+        self.group.report(stale, &mut self.drive, report);
         Ok(())
     }
 }

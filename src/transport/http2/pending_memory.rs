@@ -14,13 +14,11 @@ const CAPACITY_MIN: usize = 64;
 #[derive(Debug)]
 pub struct Chunk {
     bytes: Bytes,
-    /// How many of the bytes were sent.
     pub sent: usize,
     is_shared: bool,
 }
 
 impl Chunk {
-    /// The bytes that have not been sent yet.
     pub fn unsent(&self) -> &[u8] {
         &self.bytes[self.sent..]
     }

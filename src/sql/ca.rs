@@ -9,14 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Reads a CA file. A corrupt file is an error, not an empty list.
-///
-/// # Errors
-/// It cannot be read, or has no certificate.
 pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
-    let wrong = |why: String| SqlError::Setup(format!("{}: {why}", path.display()));
-    let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
-    tls::certificates(&bytes).map_err(|why| {
-        wrong(format!("{why}. Export a Java key store as PEM with keytool -exportcert -rfc"))
+    let setup_error = |reason: String| SqlError::Setup(format!("{}: {reason}", path.display()));
+    let bytes = std::fs::read(path).map_err(|error| setup_error(error.to_string()))?;
+    tls::certificates(&bytes).map_err(|reason| {
+        setup_error(format!(
+            "{reason}. Export a Java key store as PEM with keytool -exportcert -rfc"
+        ))
     })
 }
 
@@ -26,12 +25,12 @@ pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
 /// There is no usable CA.
 pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, SqlError> {
     let setup = |error: tls::ConfigError| SqlError::Setup(error.to_string());
-    let Encryption::Verified(proof) = target.encryption else {
+    let Encryption::Verified(verification) = target.encryption else {
         return tls::unverified_config().map_err(setup);
     };
-    let authorities = match &target.ca_file {
+    let roots = match &target.ca_file {
         Some(path) => read(path)?,
         None => outbound::system_roots(),
     };
-    tls::verified_config(proof, authorities).map_err(setup)
+    tls::verified_config(verification, roots).map_err(setup)
 }

@@ -1,15 +1,16 @@
 //! The types and ranges of values.
 
-/// The type and range of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueType {
     /// `true` or `false`.
     Flag,
-    /// An integer with its unit.
-    Integer { min: u64, max: u64, unit: &'static str },
+    Integer {
+        min: u64,
+        max: u64,
+        unit: &'static str,
+    },
     /// A number from 0 to 1.
     Ratio,
-    /// One of these words.
     OneOf(&'static [&'static str]),
     /// Any text; the code that uses the value checks it further.
     Text(&'static str),
@@ -24,8 +25,8 @@ impl ValueType {
             ValueType::Integer { min, max, unit } => format!("whole {unit}, {min} to {max}"),
             ValueType::Ratio => "a number from 0 to 1".to_owned(),
             ValueType::OneOf(words) => {
-                let shown: Vec<_> = words.iter().map(|word| quoted(word)).collect();
-                format!("one of {}", shown.join(", "))
+                let choices: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+                format!("one of {}", choices.join(", "))
             }
             ValueType::Text(what) => what.to_owned(),
         }

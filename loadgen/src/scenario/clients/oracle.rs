@@ -73,7 +73,7 @@ pub(in crate::scenario) struct ListCache {
 impl ListCache {
     /// Returns the result of [`InstanceList::read`], from the cache if a list has the same bytes.
     pub(in crate::scenario) fn read(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
-        let (before, after) = push::around_id(body);
+        let (before, after) = push::split_around_id(body);
         let sample = sample(before, after);
         for (at, _) in self.samples.iter().enumerate().filter(|(_, it)| **it == sample) {
             let (bytes, split, list) = &self.recent[at];
@@ -148,7 +148,7 @@ struct SeenList {
 }
 
 /// A change that some subscribers have not received yet.
-struct Pending {
+struct PendingChange {
     instance: usize,
     sequence: u64,
     started_ns: u64,
@@ -165,7 +165,6 @@ pub(in crate::scenario) struct ListDelivery {
     pub(in crate::scenario) was_last: bool,
 }
 
-/// How a client received a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::scenario) enum ListSource {
     Push,
@@ -206,7 +205,7 @@ pub(in crate::scenario) struct Oracle {
     /// Per service, the sum of the fingerprints of its registered hosts.
     lists: Vec<u64>,
     sequences: Vec<u32>,
-    pending: HashMap<usize, Pending>,
+    pending: HashMap<usize, PendingChange>,
     /// Every client has the correct lists, and only our own changes modify them: any other list is
     /// stale.
     steady: bool,
@@ -231,7 +230,7 @@ impl Oracle {
     }
 
     /// Records the first registration of an instance. Later registrations repeat the same data.
-    pub(super) fn registered(&mut self, instance: usize) {
+    pub(super) fn on_registered(&mut self, instance: usize) {
         if self.sequences[instance] == UNREGISTERED {
             self.sequences[instance] = 0;
             let list = &mut self.lists[self.topology.service_of(instance)];
@@ -252,19 +251,18 @@ impl Oracle {
         }
     }
 
-    /// Records that a change is being sent.
-    pub(super) fn begin(&mut self, instance: usize, sequence: u64, started_ns: u64) {
+    pub(super) fn begin_change(&mut self, instance: usize, sequence: u64, started_ns: u64) {
         let service = self.topology.service_of(instance);
         let (ip, before) = (address(instance), self.sequence(instance));
         self.sequences[instance] = sequence as u32;
         let list = &mut self.lists[service];
-        let pending = Pending {
+        let pending = PendingChange {
             instance,
             sequence,
             started_ns,
             before: *list,
-            received: vec![false; self.topology.subscribers(service)],
-            left: self.topology.subscribers(service),
+            received: vec![false; self.topology.subscriber_count(service)],
+            left: self.topology.subscriber_count(service),
         };
         *list = list.wrapping_sub(fingerprint(ip, before)).wrapping_add(fingerprint(ip, sequence));
         self.pending.insert(service, pending);
@@ -291,7 +289,7 @@ impl Oracle {
         let Some(missing) = &mut self.missing else { return };
         let listed: HashSet<usize> = list.instances().collect();
         let first = list.service * self.topology.per_service;
-        let all = first..first + self.topology.subscribers(list.service);
+        let all = first..first + self.topology.subscriber_count(list.service);
         let absent: Vec<usize> = all.filter(|instance| !listed.contains(instance)).collect();
         self.errors.incomplete += u64::from(!absent.is_empty());
         self.errors.surplus += u64::from(absent.is_empty());
@@ -300,7 +298,7 @@ impl Oracle {
 
     /// Resets what was pushed to a client whose connection is closed.
     pub(super) fn forget_pushes(&mut self, client: usize) {
-        for at in 0..self.topology.each {
+        for at in 0..self.topology.per_client {
             self.pushed[self.topology.instance(client, at)] = false;
         }
     }
@@ -358,7 +356,7 @@ impl Oracle {
         let had_all = last.fingerprint != 0 && last.fingerprint == lists[list.service];
         if list.hosts.is_empty() {
             errors.emptied += u64::from(last.fingerprint != 0);
-        } else if had_all && list.hosts.len() < self.topology.subscribers(list.service) {
+        } else if had_all && list.hosts.len() < self.topology.subscriber_count(list.service) {
             errors.shrunk += 1;
         }
         *pushed = source == ListSource::Push || (same && *pushed);
@@ -374,17 +372,20 @@ impl Oracle {
 
     /// The number of subscriptions whose last list is not the expected one, among clients that are
     /// still connected.
-    pub(in crate::scenario) fn behind(&self, mut is_connected: impl FnMut(u32) -> bool) -> usize {
+    pub(in crate::scenario) fn count_stale(
+        &self,
+        mut is_connected: impl FnMut(u32) -> bool,
+    ) -> usize {
         let mut behind = 0;
         for (index, last) in self.seen.iter().enumerate() {
             let (client, at) = (index % self.topology.clients, index / self.topology.clients);
-            let wrong = last.fingerprint != self.lists[self.topology.subscribed(client, at)];
+            let wrong =
+                last.fingerprint != self.lists[self.topology.subscribed_service(client, at)];
             behind += usize::from(wrong && is_connected(client as u32));
         }
         behind
     }
 
-    /// The counts so far.
     pub(in crate::scenario) fn errors(&self) -> ListErrors {
         self.errors
     }
@@ -423,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_lists_are_decoded_once_and_others_are_not() {
+    fn cache_decodes_equal_lists_once() {
         let mut cache = ListCache::default();
         let first = cache.read(&body(0, &[(1, 7)], 5, "1")).unwrap();
         assert!(Rc::ptr_eq(&first, &cache.read(&body(0, &[(1, 7)], 5, "22")).unwrap()));
@@ -440,8 +441,8 @@ mod tests {
 
     fn two_clients() -> Oracle {
         let mut oracle = Oracle::new(Topology::new(2, 1, 2));
-        oracle.registered(0);
-        oracle.registered(1);
+        oracle.on_registered(0);
+        oracle.on_registered(1);
         oracle
     }
 
@@ -449,14 +450,14 @@ mod tests {
     fn received_lists_are_compared_with_expected_ones() {
         let mut oracle = two_clients();
         assert!(oracle.check(0, &list(0, &[(1, 0), (0, 0)], 5), ListSource::Push).is_none());
-        assert_eq!(oracle.behind(|_| true), 1, "client 1 has heard nothing");
-        assert_eq!(oracle.behind(|client| client != 1), 0, "and is not asked when gone");
+        assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has heard nothing");
+        assert_eq!(oracle.count_stale(|client| client != 1), 0, "and is not asked when gone");
         oracle.check(1, &list(0, &[(0, 0)], 4), ListSource::Push);
-        assert_eq!(oracle.behind(|_| true), 1, "client 1 has a list without itself");
+        assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has a list without itself");
         oracle.check(1, &list(0, &[(0, 0), (1, 0)], 5), ListSource::Push);
-        assert_eq!((oracle.behind(|_| true), oracle.errors()), (0, ListErrors::default()));
+        assert_eq!((oracle.count_stale(|_| true), oracle.errors()), (0, ListErrors::default()));
         oracle.check(1, &list(0, &[(0, 0)], 4), ListSource::Push);
-        assert_eq!((oracle.behind(|_| true), oracle.errors().out_of_order), (1, 1));
+        assert_eq!((oracle.count_stale(|_| true), oracle.errors().out_of_order), (1, 1));
     }
 
     #[test]
@@ -485,8 +486,8 @@ mod tests {
     #[test]
     fn change_is_tracked_until_the_last_subscriber() {
         let mut oracle = Oracle::new(Topology::new(3, 1, 2));
-        (0..3).for_each(|instance| oracle.registered(instance));
-        oracle.begin(1, oracle.sequence(1) + 1, 100);
+        (0..3).for_each(|instance| oracle.on_registered(instance));
+        oracle.begin_change(1, oracle.sequence(1) + 1, 100);
         assert!(oracle.is_pending(0) && !oracle.is_pending(1));
         let (old, new) = (list(0, &[(0, 0), (1, 0)], 5), list(0, &[(0, 0), (1, 1)], 6));
         let delivery = oracle.check(0, &new, ListSource::Push).unwrap();

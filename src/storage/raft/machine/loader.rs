@@ -2,7 +2,7 @@
 
 use super::{Applied, Machine, MachineError};
 use crate::raft::encoding::{Totals, table};
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
 use crate::raft::store::early_open::{Verified, VerifiedWaiter};
@@ -20,7 +20,7 @@ use openraft::{Snapshot, storage};
 /// # Errors
 /// Disk errors; an invalid record; contents that differ from the checkpoint's totals.
 pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
-    let read = |cursor, found| store.state(move |file| file.load(cursor, found));
+    let read = |cursor, totals| store.state(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
     finish(machine);
     Ok(())
@@ -37,9 +37,6 @@ pub struct Opened {
 
 /// Opens `state.redb` and, if possible, loads it into an empty machine at the same time. The loaded
 /// state is kept only if the opened file has the same head; else the machine is cleared.
-///
-/// # Errors
-/// As [`StateFile::open`](crate::raft::store::StateFile::open).
 pub async fn open<M: Machine>(
     store: &Store,
     machine: &mut M,
@@ -72,7 +69,7 @@ async fn read_early<M: Machine>(
     waiter: VerifiedWaiter,
 ) -> Result<Head, StoreError> {
     let head = store.early(move |file| file.open(waiter)).await?;
-    let read = |cursor, found| store.early(move |file| file.load(cursor, found));
+    let read = |cursor, totals| store.early(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
     Ok(head)
 }
@@ -91,9 +88,9 @@ async fn load_all<F: Future<Output = Result<RecordBatch, StoreError>>>(
 ) -> Result<(), StoreError> {
     let mut chunk = read(None, Totals::default()).await?;
     loop {
-        let (records, cursor, found) = chunk;
+        let (records, cursor, totals) = chunk;
         let Some(cursor) = cursor else { return load_records(&mut load, records) };
-        let next = read(Some(cursor), found);
+        let next = read(Some(cursor), totals);
         // Polled first, so that reading and loading run in parallel.
         let (next, loaded) = zip(next, async { load_records(&mut load, records) }).await;
         loaded?;
@@ -164,7 +161,7 @@ impl<M: Machine> Applied<M> {
         self.last.set(last);
         *self.membership.borrow_mut() = membership;
         self.reload().await?;
-        self.awaited.settled(last);
+        self.outputs.settled(last);
         Ok(())
     }
 
@@ -174,7 +171,7 @@ impl<M: Machine> Applied<M> {
     async fn reload(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();
         while machine.next_preload_pass() {
-            let read = |cursor, found| self.store.state(move |file| file.load(cursor, found));
+            let read = |cursor, totals| self.store.state(move |file| file.load(cursor, totals));
             load_all(read, |record| machine.preload(record)).await?;
         }
         machine.clear();

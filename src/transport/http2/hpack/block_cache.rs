@@ -66,37 +66,32 @@ mod tests {
     use super::*;
 
     /// A table with one field, and its state after decoding a reference to it.
-    fn table_of(
-        value: &[u8],
-        atoms: &mut Atoms,
-        head: &mut Head,
-        repeat: &mut BlockCache,
-    ) -> Table {
+    fn table_of(value: &[u8], atoms: &mut Atoms, head: &mut Head, cache: &mut BlockCache) -> Table {
         let mut table = Table::default();
         let mut block = Vec::new();
         encode::indexed_literal(&mut block, b"x", value);
-        repeat.clear();
+        cache.clear();
         head.clear(1_000);
         decode(&block, &mut table, atoms, &mut DecodeBuffers::default(), head).unwrap();
-        repeat.store(&block, &table);
-        assert!(!repeat.matches(&block, &table), "a block that changes the table never repeats");
+        cache.store(&block, &table);
+        assert!(!cache.matches(&block, &table), "a block that changes the table never repeats");
         table
     }
 
     #[test]
     fn cache_hits_only_if_table_entries_are_equal() {
         let (mut atoms, mut head) = (Atoms::new(10_000), Head::default());
-        let mut repeat = BlockCache::default();
-        let mut one = table_of(b"one", &mut atoms, &mut head, &mut repeat);
-        let mut same = table_of(b"one", &mut atoms, &mut head, &mut repeat);
-        let mut two = table_of(b"two", &mut atoms, &mut head, &mut repeat);
+        let mut cache = BlockCache::default();
+        let mut one = table_of(b"one", &mut atoms, &mut head, &mut cache);
+        let mut same = table_of(b"one", &mut atoms, &mut head, &mut cache);
+        let mut two = table_of(b"two", &mut atoms, &mut head, &mut cache);
         let block = [0x83, 0xbe];
         head.clear(1_000);
         decode(&block, &mut one, &mut atoms, &mut DecodeBuffers::default(), &mut head).unwrap();
-        repeat.store(&block, &one);
-        assert!(repeat.matches(&block, &one) && repeat.matches(&block, &same));
-        assert!(!repeat.matches(&block, &two) && !repeat.matches(&block, &Table::default()));
-        assert!(!repeat.matches(&block[..1], &one) && !repeat.matches(&[0x82, 0xbe], &one));
+        cache.store(&block, &one);
+        assert!(cache.matches(&block, &one) && cache.matches(&block, &same));
+        assert!(!cache.matches(&block, &two) && !cache.matches(&block, &Table::default()));
+        assert!(!cache.matches(&block[..1], &one) && !cache.matches(&[0x82, 0xbe], &one));
         for table in [&mut one, &mut same, &mut two] {
             table.release(&mut atoms);
         }

@@ -32,7 +32,6 @@ pub struct RuleCache {
     names: ResourceNames,
     inner: RefCell<Inner>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
-    /// The scan task.
     task: RefCell<Option<Task<()>>>,
 }
 
@@ -46,7 +45,6 @@ struct Inner {
 
 type Configs = HashMap<ConfigKey, CachedConfig, ahash::RandomState>;
 
-/// A config with rules.
 struct CachedConfig {
     slot: u32,
     md5: Md5,
@@ -153,10 +151,10 @@ fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
                 Some(rules)
             }
             Err(error) => {
-                let earlier = LAST_VALID.load().get(key).cloned();
-                let keeps_last_valid = earlier.is_some();
+                let last_valid = LAST_VALID.load().get(key).cloned();
+                let keeps_last_valid = last_valid.is_some();
                 tracing::warn!(target: "nacre::xds::rule_book", config = ?key, %error, keeps_last_valid, "ignoring invalid route rules");
-                earlier
+                last_valid
             }
         };
         configs.insert(key.clone(), CachedConfig { slot: number, md5: variant.md5, rules });

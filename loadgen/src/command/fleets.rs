@@ -1,6 +1,6 @@
 //! Command-line arguments of scenarios with many complete clients.
 
-use super::{Common, parse_duration, run_name};
+use super::{CommonArgs, parse_duration, run_name};
 use clap::Args;
 use nacre_loadgen::scenario::{churn, fleet, mixed, node_loss, reconnect, rolling};
 use std::io;
@@ -11,7 +11,7 @@ use std::time::Duration;
 #[derive(Args)]
 struct FleetArgs {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Clients
     #[arg(long, default_value_t = 10_000)]
     clients: usize,
@@ -62,7 +62,7 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) fn run(self) -> io::Result<bool> {
-        self.crowd.common.each("fleet", |target, round| {
+        self.crowd.common.run_rounds("fleet", |target, round| {
             fleet::run(&self.crowd.plan(self.change_every, "fleet", round), target)
         })
     }
@@ -88,20 +88,20 @@ pub(super) struct Churn {
 
 impl Churn {
     pub(super) fn run(self) -> io::Result<bool> {
-        let crowd = &self.crowd;
-        crowd.common.each("churn", |target, round| {
+        let shared = &self.crowd;
+        shared.common.run_rounds("churn", |target, round| {
             let plan = churn::Plan {
-                clients: crowd.clients.max(1),
-                warmup_clients: crowd.warmup_clients.max(1),
-                each: self.each.clamp(1, churn::EACH_MAX),
-                per_service: crowd.per_service.max(1),
+                clients: shared.clients.max(1),
+                warmup_clients: shared.warmup_clients.max(1),
+                per_client: self.each.clamp(1, churn::PER_CLIENT_MAX),
+                per_service: shared.per_service.max(1),
                 metadata_bytes: self.metadata_bytes,
                 changers_percent: self.changers_percent.min(100),
                 change_period: self.change_period,
-                keepalive: crowd.keepalive,
-                settle: crowd.settle,
-                hold: crowd.hold,
-                timeout: crowd.patience,
+                keepalive: shared.keepalive,
+                settle: shared.settle,
+                hold: shared.hold,
+                timeout: shared.patience,
                 run: run_name("churn", round),
             };
             churn::run(&plan, target)
@@ -126,7 +126,7 @@ pub(super) struct Reconnect {
 
 impl Reconnect {
     pub(super) fn run(self) -> io::Result<bool> {
-        self.crowd.common.each("reconnect", |target, round| {
+        self.crowd.common.run_rounds("reconnect", |target, round| {
             let plan = reconnect::Plan {
                 fleet: self.crowd.plan(Duration::ZERO, "reconnect", round),
                 restart: self.restart_command.clone(),
@@ -159,7 +159,7 @@ pub(super) struct NodeLoss {
 
 impl NodeLoss {
     pub(super) fn run(self) -> io::Result<bool> {
-        self.crowd.common.each("node-loss", |target, round| {
+        self.crowd.common.run_rounds("node-loss", |target, round| {
             let plan = node_loss::Plan {
                 fleet: self.crowd.plan(Duration::ZERO, "node-loss", round),
                 ready_file: self.ready_file.clone(),
@@ -174,7 +174,7 @@ impl NodeLoss {
 #[derive(Args)]
 pub(super) struct Rolling {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Instances of the service, each with a client of its own
     #[arg(long, default_value_t = 5_000)]
     instances: usize,
@@ -211,7 +211,7 @@ pub(super) struct Rolling {
 impl Rolling {
     pub(super) fn run(self) -> io::Result<bool> {
         let instances = self.instances.clamp(1, rolling::INSTANCES_MAX);
-        self.common.each("rolling", |target, round| {
+        self.common.run_rounds("rolling", |target, round| {
             let plan = rolling::Plan {
                 instances,
                 subscribers: self.subscribers.max(1),
@@ -244,7 +244,7 @@ pub(super) struct Mixed {
 
 impl Mixed {
     pub(super) fn run(self) -> io::Result<bool> {
-        self.crowd.common.each("mixed", |target, round| {
+        self.crowd.common.run_rounds("mixed", |target, round| {
             let fleet = self.crowd.plan(self.change_every, "mixed", round);
             mixed::run(&mixed::Plan { fleet, rate: self.rate }, target)
         })

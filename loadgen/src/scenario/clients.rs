@@ -1,4 +1,4 @@
-//! A crowd of full naming clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss`,
+//! A group of full naming clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss`,
 //! `mixed`.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
@@ -25,7 +25,7 @@ use crate::report::Report;
 use crate::series::Series;
 use crate::session::{Event, Script, SessionError};
 use crate::team::{self, Team};
-use mix::Mix;
+use mix::MixedCalls;
 use nacre_proto::client::request::HealthCheckRequest;
 use oracle::{ListCache, ListSource, Oracle};
 use redo::Redo;
@@ -38,7 +38,7 @@ use topology::Topology;
 const STARTS_PER_TURN: usize = 4_096;
 
 /// Maximum wait of a turn while clients set up.
-const GROW_TURN_NS: u64 = 10_000_000;
+const CONNECT_TURN_NS: u64 = 10_000_000;
 
 /// How many clients are tried for a change while their services are still distributing the previous
 /// one.
@@ -55,12 +55,11 @@ const TAG_KEEPALIVE: u32 = 3;
 const TAG_CHANGE: u32 = 4;
 const TAG_MIX: u32 = 5;
 
-/// The settings of a crowd.
 #[derive(Debug, Clone)]
-pub(super) struct CrowdSettings {
+pub(super) struct GroupSettings {
     pub(super) clients: usize,
     /// Instances and subscriptions of each client.
-    pub(super) each: usize,
+    pub(super) per_client: usize,
     /// Instances and subscribers of each service.
     pub(super) per_service: usize,
     /// Approximate bytes of metadata per instance.
@@ -76,8 +75,8 @@ pub(super) struct CrowdSettings {
 }
 
 /// All clients and their results.
-pub(super) struct Crowd {
-    settings: CrowdSettings,
+pub(super) struct ClientGroup {
+    settings: GroupSettings,
     topology: Topology,
     pub(super) oracle: Oracle,
     lists: ListCache,
@@ -91,7 +90,7 @@ pub(super) struct Crowd {
     changes: Schedule,
     changer_stride: u64,
     pub(super) redo: Option<Redo>,
-    pub(super) mix: Option<Mix>,
+    pub(super) mix: Option<MixedCalls>,
     health_check: Vec<u8>,
     pub(super) keepalives_done: u64,
     pub(super) keepalive: Series,
@@ -108,9 +107,9 @@ pub(super) struct Crowd {
     first_failure: Option<String>,
 }
 
-impl Crowd {
-    pub(super) fn new(settings: CrowdSettings) -> Self {
-        let topology = Topology::new(settings.clients, settings.each, settings.per_service);
+impl ClientGroup {
+    pub(super) fn new(settings: GroupSettings) -> Self {
+        let topology = Topology::new(settings.clients, settings.per_client, settings.per_service);
         let kinds = ["InstanceResponse", "SubscribeServiceResponse", "HealthCheckResponse"];
         Self {
             oracle: Oracle::new(topology),
@@ -145,7 +144,7 @@ impl Crowd {
 
     /// Connects clients until `until` are complete. They send keep-alives from the start. Ctrl-C
     /// ends it early.
-    pub(super) fn grow(&mut self, until: usize, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn connect_up_to(&mut self, until: usize, drive: &mut EventLoop) -> io::Result<()> {
         self.requested = until;
         // Each client has a fixed offset in the period. Clients that are not connected yet are
         // skipped.
@@ -155,15 +154,15 @@ impl Crowd {
         let mut last_change = ((0, 0, 0), drive.now_ns());
         // Clients that fail over do not count as lost.
         let reconnects = self.redo.is_some();
-        let given_up = |drive: &EventLoop| if reconnects { 0 } else { drive.lost().0 };
-        while self.complete + given_up(drive) as usize + (self.failed as usize) < until {
+        let lost_count = |drive: &EventLoop| if reconnects { 0 } else { drive.lost().0 };
+        while self.complete + lost_count(drive) as usize + (self.failed as usize) < until {
             if drive.is_interrupted() {
                 return Ok(());
             }
             drive.connect_more(until);
-            self.turn(drive.now_ns() + GROW_TURN_NS, drive)?;
+            self.turn(drive.now_ns() + CONNECT_TURN_NS, drive)?;
             progress.update(self.complete as u64, drive.now_ns());
-            let now = (drive.ready(), given_up(drive), self.steps_done);
+            let now = (drive.ready(), lost_count(drive), self.steps_done);
             if now != last_change.0 {
                 last_change = (now, drive.now_ns());
             } else if drive.now_ns() - last_change.1 > self.settings.timeout.as_nanos() as u64 {
@@ -182,7 +181,7 @@ impl Crowd {
 
     /// Starts the measured part: latencies are recorded, changes begin, and a client that had a
     /// correct list must not lose it.
-    pub(super) fn measure(&mut self, time: Duration, drive: &mut EventLoop) {
+    pub(super) fn start_measurement(&mut self, time: Duration, drive: &mut EventLoop) {
         let now_ns = drive.now_ns();
         for series in [
             &mut self.keepalive,
@@ -194,7 +193,7 @@ impl Crowd {
         }
         drive.take_longest_turn_ns();
         self.changes = Schedule::new(self.settings.change_period, self.settings.changers, now_ns);
-        self.oracle.set_steady(self.oracle.behind(|_| true) == 0);
+        self.oracle.set_steady(self.oracle.count_stale(|_| true) == 0);
     }
 
     pub(super) fn clients(&self) -> usize {
@@ -203,13 +202,12 @@ impl Crowd {
 
     /// Runs everything that is due until the other threads have reached the same point.
     pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
-        team.barrier(|| self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive))
+        team.barrier(|| self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive))
     }
 
-    /// Stops the changes.
     pub(super) fn stop_changes(&mut self) {
         self.changes = Schedule::new(Duration::ZERO, 0, 0);
-        self.mix.iter_mut().for_each(Mix::stop);
+        self.mix.iter_mut().for_each(MixedCalls::stop);
     }
 
     /// Runs everything that is due for this time. Ends early when no client is left, or on Ctrl-C.
@@ -240,7 +238,7 @@ impl Crowd {
 
     /// Starts all calls that are due, and returns when the next one is due.
     pub(super) fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
-        let mut wake_ns = self.keep_alive(drive).min(self.change(drive));
+        let mut wake_ns = self.start_keepalives(drive).min(self.start_changes(drive));
         if let Some(mut redo) = self.redo.take() {
             wake_ns = wake_ns.min(redo.start_due(self, drive));
             self.redo = Some(redo);
@@ -253,7 +251,7 @@ impl Crowd {
     }
 
     /// Starts the HealthChecks that are due, and returns when the next one is due.
-    fn keep_alive(&mut self, drive: &mut EventLoop) -> u64 {
+    fn start_keepalives(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.keepalives.next(drive.now_ns()) else { break };
             let client = (number % self.requested.max(1) as u64) as u32;
@@ -264,7 +262,7 @@ impl Crowd {
     }
 
     /// Starts the changes that are due, and returns when the next one is due.
-    fn change(&mut self, drive: &mut EventLoop) -> u64 {
+    fn start_changes(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.changes.next(drive.now_ns()) else { break };
             let started =
@@ -281,10 +279,10 @@ impl Crowd {
         let changers = self.settings.changers.max(1) as u64;
         let changer = (u128::from(number) * u128::from(self.changer_stride)) % u128::from(changers);
         let client = (changer * self.topology.clients as u128 / u128::from(changers)) as usize;
-        let at = (number / changers) as usize % self.topology.each;
+        let at = (number / changers) as usize % self.topology.per_client;
         let instance = self.topology.instance(client, at);
         let busy = self.oracle.is_pending(self.topology.service_of(instance));
-        if busy || usize::from(self.steps[client]) < 2 * self.topology.each {
+        if busy || usize::from(self.steps[client]) < 2 * self.topology.per_client {
             return false;
         }
         let sequence = self.oracle.sequence(instance) + 1;
@@ -292,7 +290,7 @@ impl Crowd {
         let started = drive.call(client as u32, &message, TAG_CHANGE, intended_ns);
         if started {
             self.changed += 1;
-            self.oracle.begin(instance, sequence, intended_ns);
+            self.oracle.begin_change(instance, sequence, intended_ns);
         }
         started
     }
@@ -306,13 +304,14 @@ impl Crowd {
     /// The next registration or subscription of a client that is not complete yet, and its tag.
     fn next_step(&self, client: u32) -> Option<(Vec<u8>, u32)> {
         let (client, step) = (client as usize, usize::from(self.steps[client as usize]));
-        let each = self.topology.each;
+        let each = self.topology.per_client;
         if step < each {
             let instance = self.topology.instance(client, step);
             let message = self.registration(instance, self.oracle.sequence(instance));
             return Some((message, TAG_REGISTER));
         }
-        let service = (step < 2 * each).then(|| self.topology.subscribed(client, step - each))?;
+        let service =
+            (step < 2 * each).then(|| self.topology.subscribed_service(client, step - each))?;
         let message = Script::message(&feed::subscribe(&self.settings.run, service, true));
         Some((message, TAG_SUBSCRIBE))
     }
@@ -339,7 +338,7 @@ impl Crowd {
     /// Resets a client whose connection was lost. Returns whether it had been complete.
     fn reset_client(&mut self, client: u32) -> bool {
         let step = std::mem::take(&mut self.steps[client as usize]);
-        let was_complete = usize::from(step) == 2 * self.topology.each;
+        let was_complete = usize::from(step) == 2 * self.topology.per_client;
         self.complete -= usize::from(was_complete);
         self.oracle.forget_pushes(client as usize);
         // Other clients receive lists without its instances, which is not an error.
@@ -349,18 +348,19 @@ impl Crowd {
 
     /// Waits until all clients have the correct lists, and returns the number of subscriptions with
     /// a wrong one.
-    pub(super) fn settle(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
+    pub(super) fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.stop_changes();
-        let behind = |crowd: &Self, drive: &EventLoop| crowd.oracle.behind(|c| drive.is_ready(c));
-        let (mut left, mut moved_ns) = (behind(self, drive), drive.now_ns());
+        let count_stale =
+            |group: &Self, drive: &EventLoop| group.oracle.count_stale(|c| drive.is_ready(c));
+        let (mut left, mut progress_ns) = (count_stale(self, drive), drive.now_ns());
         while left > 0
-            && drive.now_ns() - moved_ns < self.settings.timeout.as_nanos() as u64
+            && drive.now_ns() - progress_ns < self.settings.timeout.as_nanos() as u64
             && !drive.is_interrupted()
         {
             self.hold(Duration::from_millis(100), drive)?;
-            let now = behind(self, drive);
+            let now = count_stale(self, drive);
             if now < left {
-                moved_ns = drive.now_ns();
+                progress_ns = drive.now_ns();
             }
             left = now;
         }
@@ -387,8 +387,9 @@ impl Crowd {
         self.first_failure.get_or_insert_with(|| error.to_string());
     }
 
-    /// Reports all counts and faults. `behind` is the result of [`Crowd::settle`].
-    pub(super) fn report(&mut self, behind: usize, drive: &mut EventLoop, report: &mut Report) {
+    /// Reports all counts and failures. `stale` is the result of
+    /// [`ClientGroup::wait_for_convergence`].
+    pub(super) fn report(&mut self, stale: usize, drive: &mut EventLoop, report: &mut Report) {
         report.count("pushes", self.pushes, "pushes");
         report.count("changes", self.changed, "changes");
         report.series("keepalive", "keep-alive", &self.keepalive);
@@ -412,7 +413,7 @@ impl Crowd {
             (self.failed, "calls failed"),
         ];
         if !interrupted {
-            counts.push((behind as u64, "subscriptions have a wrong list"));
+            counts.push((stale as u64, "subscriptions have a wrong list"));
         }
         if longest_ns < LATE_TURN_NS {
             counts.push((errors.duplicate, "repeated pushes"));
@@ -445,8 +446,8 @@ fn stride(count: u64) -> u64 {
     (7_919..).find(|step| gcd(*step, count.max(1)) == 1).unwrap_or(1)
 }
 
-impl Scenario for Crowd {
-    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
+impl Scenario for ClientGroup {
+    fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {
                 let client = cx.client;
@@ -460,7 +461,7 @@ impl Scenario for Crowd {
             Event::Response { tag: TAG_REGISTER, message, .. } => {
                 self.checkers[0].check(message);
                 let at = usize::from(self.steps[cx.client as usize]);
-                self.oracle.registered(self.topology.instance(cx.client as usize, at));
+                self.oracle.on_registered(self.topology.instance(cx.client as usize, at));
                 self.on_step_done(&mut cx);
             }
             Event::Response { tag: TAG_SUBSCRIBE, message, .. } => {
@@ -488,7 +489,7 @@ impl Scenario for Crowd {
                     self.mix = Some(mix);
                 }
             }
-            Event::Failed { fault, .. } => self.fail(fault),
+            Event::Failed { error, .. } => self.fail(error),
             Event::Push(push) => {
                 self.pushes += 1;
                 self.buffer_full += u64::from(!push::acknowledge(&mut cx, &push));
@@ -507,10 +508,10 @@ impl Scenario for Crowd {
         }
     }
 
-    fn lost(&mut self, client: u32, now_ns: u64) {
+    fn on_lost(&mut self, client: u32, now_ns: u64) {
         let was_complete = self.reset_client(client);
         if let Some(redo) = &mut self.redo {
-            redo.disconnected(client, was_complete, now_ns);
+            redo.on_disconnected(client, was_complete, now_ns);
         }
     }
 }

@@ -4,7 +4,7 @@
 //! compares the rows of its own configs, which also makes it independent of the other tables.
 
 use super::{Sink, TableWatcher};
-use crate::entry::{Slot, named_batch};
+use crate::entry::{Slot, batch_key_values};
 use crate::limits::{CONFIGS_PER_BATCH, READ_TIME_PER_POLL};
 use crate::rows::RowMark;
 use crate::session::{Session, SqlError};
@@ -32,7 +32,7 @@ impl TableWatcher {
     /// Continues a verification for up to [`READ_TIME_PER_POLL`]. Returns whether it is complete.
     ///
     /// # Errors
-    /// See [`SqlError`]. The verification can be continued later.
+    /// After an error, the verification can be continued later.
     pub fn verify(
         &mut self,
         session: &mut dyn Session,
@@ -88,13 +88,13 @@ impl TableWatcher {
                 self.refresh(session, key, sink)?;
                 continue;
             }
-            let is_gone = |slot: &Slot| {
+            let is_missing = |slot: &Slot| {
                 let marks = if slot.gray.is_some() { &grays } else { &formals };
                 !marks.iter().filter(is_own).any(|mark| mark.id == slot.id)
             };
-            if self.slots.get(key).is_some_and(|slots| slots.iter().any(is_gone)) {
-                self.configs.hurry();
-                self.grays.hurry();
+            if self.slots.get(key).is_some_and(|slots| slots.iter().any(is_missing)) {
+                self.configs.set_urgent();
+                self.grays.set_urgent();
                 undecided.push(key.clone());
             }
         }
@@ -107,7 +107,7 @@ impl TableWatcher {
         session: &mut dyn Session,
         keys: &[ConfigKey],
     ) -> Result<[Vec<RowMark>; 2], SqlError> {
-        let (values, mut tables) = (named_batch(self.tenants, keys), [Vec::new(), Vec::new()]);
+        let (values, mut tables) = (batch_key_values(self.tenants, keys), [Vec::new(), Vec::new()]);
         for (statement, marks) in sql::MARKS_OF_CONFIG.into_iter().zip(&mut tables) {
             let statement = sql::for_several(statement, CONFIGS_PER_BATCH);
             session.each(&statement, &values, &mut |mut row| {

@@ -8,9 +8,9 @@ use std::rc::Rc;
 
 #[test]
 fn acknowledged_writes_survive_restart() {
-    let place = SimFiles::default();
+    let files = SimFiles::default();
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(put(&group, &[("a", "1"), ("b", "2")]).await, Ok(2));
         assert_eq!(put(&group, &[("a", ""), ("c", "3")]).await, Ok(2));
         let status = group.status();
@@ -20,7 +20,7 @@ fn acknowledged_writes_survive_restart() {
         assert_eq!(put(&group, &[("d", "4")]).await, Err(ProposeError::Stopped));
     });
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a"), None);
         assert_eq!(get(&group, "b").as_deref(), Some("2"));
         assert_eq!(get(&group, "c").as_deref(), Some("3"));
@@ -34,9 +34,9 @@ fn acknowledged_writes_survive_restart() {
 
 #[test]
 fn without_a_checkpoint_the_log_is_replayed() {
-    let place = SimFiles::default();
+    let files = SimFiles::default();
     let first = block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         put(&group, &[("a", "1")]).await.unwrap();
         group.checkpoint().await.unwrap();
         for round in 0..100 {
@@ -44,9 +44,9 @@ fn without_a_checkpoint_the_log_is_replayed() {
         }
         group.status()
     });
-    let place = after_kill(&place);
+    let files = after_kill(&files);
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a").as_deref(), Some("99"));
         group.with(|toy| assert_eq!(toy.positions.len(), 100));
         let status = group.status();
@@ -61,16 +61,16 @@ fn queued_commands_are_batched_into_one_entry() {
     block_on(async {
         let group = open(&SimFiles::default()).await.unwrap();
         let before = group.status().counters;
-        let answers = Rc::new(RefCell::new(Vec::new()));
+        let results = Rc::new(RefCell::new(Vec::new()));
         let count = 3 * BATCH_COMMANDS_MAX;
         for number in 0..count {
-            let answers = answers.clone();
+            let results = results.clone();
             let command = set(&[(&format!("key{number}"), "x")]);
-            group.propose(command, move |answer| answers.borrow_mut().push((number, answer)));
+            group.propose(command, move |result| results.borrow_mut().push((number, result)));
         }
-        wait_until(|| answers.borrow().len() == count).await;
-        for (at, (number, answer)) in answers.borrow().iter().enumerate() {
-            assert_eq!((at, answer), (*number, &Ok(at as u64 + 1)), "in order");
+        wait_until(|| results.borrow().len() == count).await;
+        for (at, (number, result)) in results.borrow().iter().enumerate() {
+            assert_eq!((at, result), (*number, &Ok(at as u64 + 1)), "in order");
         }
         let after = group.status().counters;
         assert_eq!(after.commands - before.commands, count as u64);
@@ -84,17 +84,17 @@ fn queued_commands_are_batched_into_one_entry() {
 fn proposals_are_rejected_when_queue_is_full() {
     block_on(async {
         let group = open(&SimFiles::default()).await.unwrap();
-        let refused = Rc::new(RefCell::new(0));
+        let rejected = Rc::new(RefCell::new(0));
         let done = Rc::new(RefCell::new(0));
         for _ in 0..QUEUE_ITEMS_MAX + 10 {
-            let (refused, done) = (refused.clone(), done.clone());
-            group.propose(set(&[("a", "1")]), move |answer| match answer {
+            let (rejected, done) = (rejected.clone(), done.clone());
+            group.propose(set(&[("a", "1")]), move |result| match result {
                 Ok(_) => *done.borrow_mut() += 1,
-                Err(ProposeError::Full) => *refused.borrow_mut() += 1,
+                Err(ProposeError::Full) => *rejected.borrow_mut() += 1,
                 Err(other) => panic!("{other}"),
             });
         }
-        assert_eq!(*refused.borrow(), 10, "at once");
+        assert_eq!(*rejected.borrow(), 10, "at once");
         wait_until(|| *done.borrow() == QUEUE_ITEMS_MAX).await;
         let counted = group.status().counters;
         assert_eq!((counted.refused_full, counted.queue_items, counted.queue_bytes), (10, 0, 0));
@@ -104,17 +104,17 @@ fn proposals_are_rejected_when_queue_is_full() {
 
 #[test]
 fn commands_are_accepted_up_to_the_size_limit() {
-    let place = SimFiles::default();
+    let files = SimFiles::default();
     let large = "x".repeat(COMMAND_BYTES_MAX - 2);
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(put(&group, &[("a", &large)]).await, Ok(1));
         let too_large = put(&group, &[("ab", &large)]).await;
         assert_eq!(too_large, Err(ProposeError::TooLarge(COMMAND_BYTES_MAX + 1)));
     });
-    let place = after_kill(&place);
+    let files = after_kill(&files);
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a"), Some(large));
         with_timeout(group.stop()).await;
     });
@@ -122,9 +122,9 @@ fn commands_are_accepted_up_to_the_size_limit() {
 
 #[test]
 fn the_log_is_purged_behind_the_checkpoint() {
-    let place = SimFiles::default();
+    let files = SimFiles::default();
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         let value = "x".repeat(1 << 20);
         // 48 MiB of log, of which at most 32 MiB are kept.
         for round in 0..48 {
@@ -137,9 +137,9 @@ fn the_log_is_purged_behind_the_checkpoint() {
         CoreRuntime::sleep(Duration::from_millis(300)).await;
         put(&group, &[("last", "1")]).await.unwrap();
     });
-    let place = after_kill(&place);
+    let files = after_kill(&files);
     block_on(async {
-        let group = open(&place).await.unwrap();
+        let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "last").as_deref(), Some("1"));
         group.with(|toy| assert_eq!(toy.values.len(), 5));
         assert!(group.status().purged > Some(10));
@@ -150,29 +150,29 @@ fn the_log_is_purged_behind_the_checkpoint() {
 #[test]
 fn files_of_different_nodes_are_rejected() {
     let (one, other) = (SimFiles::default(), SimFiles::default());
-    for place in [&one, &other] {
-        block_on(async { open(place).await.unwrap().stop().await });
+    for files in [&one, &other] {
+        block_on(async { open(files).await.unwrap().stop().await });
     }
     one.take_from(&other, "state.redb");
-    let refused = block_on(async { open(&one).await.err().unwrap() });
+    let error = block_on(async { open(&one).await.err().unwrap() });
     assert!(
-        matches!(&refused, StoreError::Corrupt(text) if text.contains("the same data directory"))
+        matches!(&error, StoreError::Corrupt(text) if text.contains("the same data directory"))
     );
 }
 
 #[test]
 fn open_fails_if_a_file_is_missing() {
     for name in ["log.wal", "state.redb"] {
-        let place = SimFiles::default();
+        let files = SimFiles::default();
         block_on(async {
-            let group = open(&place).await.unwrap();
+            let group = open(&files).await.unwrap();
             put(&group, &[("a", "1")]).await.unwrap();
             group.checkpoint().await.unwrap();
             group.purge_to_checkpoint().await;
             with_timeout(group.stop()).await;
         });
-        place.lose(name);
-        let refused = block_on(async { open(&place).await.err().unwrap() });
-        assert!(matches!(&refused, StoreError::Corrupt(text) if text.contains(name)), "{refused}");
+        files.lose(name);
+        let error = block_on(async { open(&files).await.err().unwrap() });
+        assert!(matches!(&error, StoreError::Corrupt(text) if text.contains(name)), "{error}");
     }
 }

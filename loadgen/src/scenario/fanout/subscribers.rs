@@ -30,7 +30,7 @@ pub(super) struct Broadcast {
     sequence: AtomicU64,
     started_ns: AtomicU64,
     /// Subscribers that have not received it yet.
-    waiting: AtomicUsize,
+    remaining: AtomicUsize,
 }
 
 impl Broadcast {
@@ -40,9 +40,9 @@ impl Broadcast {
 }
 
 /// One thread's subscribers of the broadcast service.
-pub(super) struct Audience {
+pub(super) struct Subscribers {
     /// The number of the first subscriber among all clients.
-    pub(super) base: u32,
+    pub(super) first_client: u32,
     /// The newest change that each subscriber has received.
     seen: Vec<u64>,
     broadcast: Arc<Broadcast>,
@@ -62,10 +62,10 @@ pub(super) struct Audience {
     failed: Option<String>,
 }
 
-impl Audience {
+impl Subscribers {
     pub(super) fn new(base: u32, subscribers: usize, broadcast: Arc<Broadcast>) -> Self {
         Self {
-            base,
+            first_client: base,
             seen: vec![NO_CHANGE; subscribers],
             broadcast,
             measured_from: u64::MAX,
@@ -85,8 +85,7 @@ impl Audience {
         }
     }
 
-    /// Starts to record latencies.
-    pub(super) fn measure(&mut self, plan: &Plan, now_ns: u64) {
+    pub(super) fn start_measurement(&mut self, plan: &Plan, now_ns: u64) {
         self.measured_from = WARMUP_CHANGES + 1;
         let time = plan.every.saturating_mul(plan.changes as u32);
         for series in [&mut self.first, &mut self.each, &mut self.last, &mut self.acked] {
@@ -94,19 +93,18 @@ impl Audience {
         }
     }
 
-    /// Records that a change is being sent.
-    pub(super) fn begin(&mut self, sequence: u64, now_ns: u64) {
+    pub(super) fn begin_change(&mut self, sequence: u64, now_ns: u64) {
         self.broadcast.sequence.store(sequence, SeqCst);
         self.broadcast.started_ns.store(now_ns, SeqCst);
-        self.broadcast.waiting.store(self.broadcast.subscribers, SeqCst);
+        self.broadcast.remaining.store(self.broadcast.subscribers, SeqCst);
     }
 
     /// The subscribers of all threads that have not received the current change.
-    pub(super) fn waiting(&self) -> usize {
-        self.broadcast.waiting.load(SeqCst)
+    pub(super) fn remaining(&self) -> usize {
+        self.broadcast.remaining.load(SeqCst)
     }
 
-    fn current(&self) -> u64 {
+    fn current_sequence(&self) -> u64 {
         self.broadcast.sequence.load(SeqCst)
     }
 
@@ -115,8 +113,8 @@ impl Audience {
     }
 
     /// Records when the kernel accepted the last acknowledgement.
-    pub(super) fn acked(&mut self, now_ns: u64) {
-        if self.waiting() == 0 && self.current() >= self.measured_from {
+    pub(super) fn record_acked(&mut self, now_ns: u64) {
+        if self.remaining() == 0 && self.current_sequence() >= self.measured_from {
             self.acked.record(now_ns, self.latency_ns(now_ns));
         }
     }
@@ -141,19 +139,19 @@ impl Audience {
 
     /// Records that a subscriber has received change `sequence`.
     fn record_receipt(&mut self, client: u32, sequence: u64, now_ns: u64) -> bool {
-        let at = client.wrapping_sub(self.base) as usize;
+        let at = client.wrapping_sub(self.first_client) as usize;
         let Some(seen) = self.seen.get_mut(at) else { return false };
         if *seen != NO_CHANGE && sequence < *seen {
             self.stale += 1;
             return false;
         }
-        if std::mem::replace(seen, sequence) == sequence || sequence != self.current() {
+        if std::mem::replace(seen, sequence) == sequence || sequence != self.current_sequence() {
             return false;
         }
         // Compute it before decrementing the count: at zero the publisher may start the next
         // change.
         let latency_ns = self.latency_ns(now_ns);
-        let counted = self.broadcast.waiting.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
+        let counted = self.broadcast.remaining.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
         let Ok(waiting) = counted else { return false };
         let first = waiting == self.broadcast.subscribers;
         if sequence >= self.measured_from {
@@ -170,16 +168,16 @@ impl Audience {
     }
 
     /// Decodes a push completely and compares it with what the publisher sent.
-    fn decode(&mut self, body: &[u8], sequence: u64) {
+    fn verify_push(&mut self, body: &[u8], sequence: u64) {
         let parsed = serde_json::from_slice::<NotifySubscriberRequest>(body);
-        let good = parsed.is_ok_and(|push| {
+        let is_valid = parsed.is_ok_and(|push| {
             push.service_info.hosts.iter().any(|host| {
                 let metadata = host.metadata.as_ref();
                 let value = metadata.and_then(|pairs| pairs.get(SEQUENCE_KEY));
                 value.is_some_and(|value| *value == feed::sequence_text(sequence))
             })
         });
-        self.unreadable += u64::from(!good);
+        self.unreadable += u64::from(!is_valid);
     }
 
     pub(super) fn on_registered(&mut self, message: &[u8]) {
@@ -202,41 +200,40 @@ impl Audience {
         match push::number_after(push.body, br#""seq""#) {
             // The first push of each change is decoded completely; the others carry the same list.
             Some(sequence) if self.record_receipt(client, sequence, now_ns) => {
-                self.decode(push.body, sequence)
+                self.verify_push(push.body, sequence)
             }
             Some(_) => {}
             None => self.unreadable += 1,
         }
     }
 
-    /// Reports latencies and faults.
     pub(super) fn report(&self, report: &mut Report) {
         report.series("first", "change to first subscriber", &self.first);
         report.series("each", "change to each subscriber", &self.each);
         report.series("last", "change to last subscriber", &self.last);
         report.series("acked", "change to last acknowledgement", &self.acked);
-        let behind = self.seen.iter().filter(|seen| **seen != self.current()).count();
+        let outdated = self.seen.iter().filter(|seen| **seen != self.current_sequence()).count();
         let counts = [
-            (behind as u64, "subscribers without the final state"),
+            (outdated as u64, "subscribers without the final state"),
             (self.stale, "pushes older than one before them"),
             (self.unreadable, "pushes with other instances than published"),
             (self.acks_missed, "pushes that found no window to be acked"),
         ];
         report_counts(&counts, report);
         if let Err(error) = self.check_errors() {
-            report.fault(error.to_string());
+            report.fail(error.to_string());
         }
     }
 }
 
-impl Scenario for Audience {
-    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
+impl Scenario for Subscribers {
+    fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
             Event::Response { tag: TAG_REGISTER, message, .. } => self.on_registered(message),
             Event::Response { message, .. } => self.on_subscribed(cx.client, message, cx.now_ns),
-            Event::Failed { fault, .. } => {
-                self.failed.get_or_insert_with(|| fault.to_string());
+            Event::Failed { error, .. } => {
+                self.failed.get_or_insert_with(|| error.to_string());
             }
             Event::Push(push) => {
                 self.acks_missed += u64::from(!push::acknowledge(&mut cx, &push));

@@ -1,7 +1,7 @@
 //! Outputs of commands that were forwarded to the leader. Every member computes the same outputs,
 //! so they are taken from the local state machine, once its readers see the result.
 
-use crate::raft::runtime::Sleepers;
+use crate::raft::runtime::WakerSet;
 use crate::raft::types::LogId;
 use openraft::LogIdOptionExt;
 use std::cell::{Cell, RefCell};
@@ -20,7 +20,7 @@ pub struct RecentOutputs<A> {
     outputs: RefCell<VecDeque<(LogId, Vec<A>)>>,
     /// The last entry whose result readers can see.
     settled: Cell<Option<LogId>>,
-    sleepers: RefCell<Sleepers>,
+    wakers: RefCell<WakerSet>,
 }
 
 impl<A> Default for RecentOutputs<A> {
@@ -29,7 +29,7 @@ impl<A> Default for RecentOutputs<A> {
             waiters: Cell::new(0),
             outputs: RefCell::default(),
             settled: Cell::new(None),
-            sleepers: RefCell::default(),
+            wakers: RefCell::default(),
         }
     }
 }
@@ -51,7 +51,7 @@ impl<A: Clone> RecentOutputs<A> {
     /// Readers see everything up to `last`.
     pub fn settled(&self, last: Option<LogId>) {
         self.settled.set(last);
-        self.sleepers.borrow_mut().wake();
+        self.wakers.borrow_mut().wake();
     }
 
     /// Waits until readers see the entry with this index.
@@ -60,7 +60,7 @@ impl<A: Clone> RecentOutputs<A> {
             if self.settled.get().index() >= Some(index) {
                 return Poll::Ready(());
             }
-            self.sleepers.borrow_mut().add(cx);
+            self.wakers.borrow_mut().add(cx);
             Poll::Pending
         })
         .await;
@@ -82,7 +82,7 @@ impl<A: Clone> OutputGuard<A> {
     pub async fn outputs(&self, id: &LogId) -> Option<Vec<A>> {
         self.0.visible(id.index()).await;
         let recent = self.0.outputs.borrow();
-        recent.iter().find(|(of, _)| of == id).map(|(_, answers)| answers.clone())
+        recent.iter().find(|(entry, _)| entry == id).map(|(_, outputs)| outputs.clone())
     }
 }
 

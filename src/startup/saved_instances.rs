@@ -112,24 +112,26 @@ impl SavedInstances {
     }
 
     /// Removes the instances of the previous run.
-    pub async fn forget(&self) {
-        self.forget_part(PurgeScope::All).await;
+    pub async fn purge_all(&self) {
+        self.purge(PurgeScope::All).await;
     }
 
     /// Removes the restored instances once their clients have had time to register again.
     async fn expire(self) {
-        let (began, mut departure) = (now(), Departure::LAST_RUN);
+        let (started_at, mut departure) = (now(), Departure::LAST_RUN);
         // The first sweep counts the instances, before most of their clients can return.
         let mut delay = Duration::ZERO;
         loop {
             sleep(std::mem::replace(&mut delay, EXPIRY_POLL)).await;
-            let elapsed_ms = (now() - began).as_millis() as u64;
-            let Some(part) = departure.due(elapsed_ms, self.conditions().await) else { continue };
-            let outstanding = self.forget_part(part).await;
+            let elapsed_ms = (now() - started_at).as_millis() as u64;
+            let Some(part) = departure.due_sweep(elapsed_ms, self.conditions().await) else {
+                continue;
+            };
+            let outstanding = self.purge(part).await;
             if part == PurgeScope::All {
                 return;
             }
-            if departure.swept(elapsed_ms, part, 0, outstanding) {
+            if departure.on_swept(elapsed_ms, part, 0, outstanding) {
                 tracing::info!(
                     target: "nacre::boot::remembered",
                     outstanding,
@@ -147,13 +149,13 @@ impl SavedInstances {
     }
 
     /// Returns the number of publications that are left.
-    async fn forget_part(&self, part: PurgeScope) -> u32 {
+    async fn purge(&self, scope: PurgeScope) -> u32 {
         let mut left = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut page = Some(0);
             while let Some(from) = page
                 && let Reply::Purged { next, kept, .. } =
-                    self.call(core, Request::Purge { peer: Peer::EARLIER, from, scope: part }).await
+                    self.call(core, Request::Purge { peer: Peer::EARLIER, from, scope }).await
             {
                 (page, left) = (next, left + kept);
             }
@@ -185,10 +187,10 @@ impl SavedInstances {
                 capacity = appended.map_or(0, |bytes| capacity.saturating_sub(bytes));
             }
             if capacity == 0 && now() >= snapshot_at {
-                let began = now();
+                let started_at = now();
                 let written = self.record_error(self.snapshot().await);
                 capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
-                snapshot_at = now() + (now() - began) * SNAPSHOT_PAUSE_FACTOR;
+                snapshot_at = now() + (now() - started_at) * SNAPSHOT_PAUSE_FACTOR;
             }
             if is_stopping {
                 drop(hold.take());

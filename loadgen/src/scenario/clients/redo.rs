@@ -6,7 +6,7 @@
 //! when the server sends it a `ConnectResetRequest`. In a cluster each attempt goes to the next
 //! node, or to the one that the request names.
 
-use super::{Crowd, EventLoop};
+use super::{ClientGroup, EventLoop};
 use crate::series::Series;
 use nacre_proto::client::push::ConnectResetRequest;
 use std::cmp::Reverse;
@@ -35,7 +35,7 @@ const GRPC_OFFSET: u16 = 1_000;
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::scenario) struct Failover {
     pub(in crate::scenario) lost: u64,
-    pub(in crate::scenario) returned: u64,
+    pub(in crate::scenario) recovered: u64,
     /// The time of the first loss and of the last recovery.
     pub(in crate::scenario) first_ns: Option<u64>,
     pub(in crate::scenario) last_ns: u64,
@@ -56,7 +56,7 @@ pub(in crate::scenario) struct Redo {
     awaits_redo: Vec<bool>,
     /// Whether each client counts as lost in `failover` and has not recovered.
     failing_over: Vec<bool>,
-    leaving: Vec<u32>,
+    pending_disconnects: Vec<u32>,
     /// The IP address and gRPC port to which a client was redirected.
     redirects: HashMap<u32, (IpAddr, Option<u16>)>,
     pub(in crate::scenario) failover: Failover,
@@ -78,7 +78,7 @@ impl Redo {
             redos: BinaryHeap::new(),
             awaits_redo: vec![false; clients],
             failing_over: vec![false; clients],
-            leaving: Vec::new(),
+            pending_disconnects: Vec::new(),
             redirects: HashMap::new(),
             failover: Failover::default(),
             first_lost_ns: None,
@@ -98,17 +98,17 @@ impl Redo {
     }
 
     /// Handles a connection that has failed or that the server has closed.
-    pub(super) fn disconnected(&mut self, client: u32, was_complete: bool, now_ns: u64) {
+    pub(super) fn on_disconnected(&mut self, client: u32, was_complete: bool, now_ns: u64) {
         if !std::mem::replace(&mut self.failing_over[client as usize], true) {
             self.failover.lost += 1;
             self.failover.first_ns.get_or_insert(now_ns);
         }
-        self.lost(client, was_complete, now_ns);
+        self.schedule_reconnect(client, was_complete, now_ns);
     }
 
-    fn lost(&mut self, client: u32, was_complete: bool, now_ns: u64) {
+    fn schedule_reconnect(&mut self, client: u32, was_complete: bool, now_ns: u64) {
         self.awaits_redo[client as usize] = false;
-        self.leaving.retain(|other| *other != client);
+        self.pending_disconnects.retain(|other| *other != client);
         if was_complete {
             self.lost += 1;
             self.lost_ns[client as usize] = now_ns;
@@ -138,7 +138,7 @@ impl Redo {
 
     pub(super) fn on_complete(&mut self, client: u32, now_ns: u64) {
         if std::mem::take(&mut self.failing_over[client as usize]) {
-            self.failover.returned += 1;
+            self.failover.recovered += 1;
             self.failover.last_ns = now_ns;
         }
         let lost_ns = std::mem::replace(&mut self.lost_ns[client as usize], NEVER);
@@ -161,29 +161,29 @@ impl Redo {
             self.redirects.insert(client, (ip, port.and_then(|it| it.checked_add(GRPC_OFFSET))));
         }
         self.redirected += 1;
-        self.leaving.push(client);
+        self.pending_disconnects.push(client);
     }
 
     /// Starts the steps that are due, and returns when the next one is due.
-    pub(super) fn start_due(&mut self, crowd: &mut Crowd, drive: &mut EventLoop) -> u64 {
+    pub(super) fn start_due(&mut self, group: &mut ClientGroup, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
         // A client disconnects once its acknowledgement has been sent.
         let (sending, sent): (Vec<_>, Vec<_>) =
-            self.leaving.drain(..).partition(|client| drive.is_sending(*client));
+            self.pending_disconnects.drain(..).partition(|client| drive.is_sending(*client));
         for client in sent {
             if drive.disconnect(client) {
-                let was_complete = crowd.reset_client(client);
-                self.lost(client, was_complete, now_ns);
+                let was_complete = group.reset_client(client);
+                self.schedule_reconnect(client, was_complete, now_ns);
             }
         }
-        self.leaving = sending;
+        self.pending_disconnects = sending;
         while drive.connecting() < CONNECTING_MAX {
             let Some(client) = pop_due(&mut self.reconnects, now_ns) else { break };
             drive.reopen(client, self.redirects.remove(&client));
         }
         while let Some(client) = pop_due(&mut self.redos, now_ns) {
             if std::mem::take(&mut self.awaits_redo[client as usize])
-                && let Some((message, tag)) = crowd.next_step(client)
+                && let Some((message, tag)) = group.next_step(client)
             {
                 // If the client was lost again, its reconnect schedules this step again.
                 let _ = drive.call(client, &message, tag, now_ns);
@@ -199,8 +199,7 @@ impl Redo {
         next(&self.redos).min(if waits { u64::MAX } else { reconnect_ns })
     }
 
-    /// Describes why connections ended.
-    pub(in crate::scenario) fn note(reasons: &BTreeMap<String, u64>) -> String {
+    pub(in crate::scenario) fn describe_losses(reasons: &BTreeMap<String, u64>) -> String {
         let all: Vec<_> =
             reasons.iter().map(|(reason, count)| format!("{reason}: {count}")).collect();
         format!("connections ended or refused meanwhile: {}", all.join(", "))
@@ -230,10 +229,10 @@ mod tests {
     fn backoff_grows_and_resets_on_success() {
         let mut redo = Redo::new(2, Duration::from_secs(3));
         let due_ns = |redo: &mut Redo| redo.reconnects.pop().unwrap().0.0;
-        redo.lost(0, true, 1_000);
+        redo.schedule_reconnect(0, true, 1_000);
         assert_eq!((due_ns(&mut redo), redo.lost), (1_000, 1));
         for attempt in 1..=60u64 {
-            redo.lost(0, false, 2_000);
+            redo.schedule_reconnect(0, false, 2_000);
             let waited = due_ns(&mut redo) - 2_000;
             assert_eq!(waited, attempt.min(50) * BACKOFF_STEP_NS);
         }
@@ -244,7 +243,7 @@ mod tests {
         redo.on_complete(0, 9_000);
         let outage = redo.outage.total();
         assert!(outage.len() == 1 && (8_000..8_010).contains(&outage.max()));
-        redo.lost(0, true, 10_000);
+        redo.schedule_reconnect(0, true, 10_000);
         assert_eq!(due_ns(&mut redo), 10_000, "at once again");
     }
 }

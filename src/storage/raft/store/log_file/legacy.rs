@@ -1,20 +1,18 @@
 //! `log.redb`, the log of earlier versions. It is read once and converted to `log.wal`.
 
 use crate::raft::encoding::{EntryAssembler, StoredEntry, first_key, take_log_id, take_vote};
-use crate::raft::fault::StoreError;
+use crate::raft::error::StoreError;
 use crate::raft::store::StoreContext;
 use crate::raft::store::redb_file::{Identity, META, StoreFile, get_meta};
 use crate::raft::types::{LogId, Vote};
 use openraft::LogIdOptionExt;
 use redb::TableDefinition;
 
-/// Rows of entries: from index and part to bytes.
+/// Entry rows: maps (index, part) to bytes.
 pub const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 
-/// The file's name.
 pub const NAME: &str = "log.redb";
 
-/// Its contents.
 #[derive(Debug)]
 pub struct LegacyLog {
     pub identity: Identity,
@@ -30,7 +28,7 @@ pub struct LegacyLog {
 pub fn read(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
     let mut file = StoreFile::new(shared, NAME, |counters| &counters.log_file_bytes);
     let identity = file.open(None)?;
-    let older = file.read("read", |txn| {
+    let legacy = file.read("read", |txn| {
         let meta = txn.open_table(META)?;
         let vote = get_meta(&meta, "vote")?;
         let vote = vote.map(|mut bytes| take_vote(&mut bytes)).transpose()?;
@@ -48,5 +46,5 @@ pub fn read(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
         Ok(LegacyLog { identity, vote, purged, entries })
     })?;
     file.close()?;
-    Ok(older)
+    Ok(legacy)
 }

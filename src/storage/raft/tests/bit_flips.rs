@@ -2,7 +2,7 @@
 //! and a start must never serve wrong data.
 
 use super::*;
-use crate::raft::check::{Thoroughness, look};
+use crate::raft::check::{Thoroughness, file_report};
 use crate::raft::files::sim::Seed;
 
 /// Number of flipped bits. `NACRE_FLIPS` sets another number.
@@ -37,10 +37,10 @@ fn stopped_node() -> SimFiles {
 #[test]
 fn verify_detects_significant_bit_flips() {
     let disk = stopped_node();
-    let intact = look(&disk, Thoroughness::Thorough).unwrap();
+    let intact = file_report(&disk, Thoroughness::Thorough).unwrap();
     assert_eq!(intact.findings, []);
     assert_eq!(
-        look(&disk, Thoroughness::Thorough).unwrap().digest,
+        file_report(&disk, Thoroughness::Thorough).unwrap().digest,
         intact.digest,
         "looking changes nothing"
     );
@@ -61,7 +61,7 @@ fn verify_detects_significant_bit_flips() {
         let mask = 1 << seed.below(8);
         disk.flip(name, at, mask);
         // A panic on invalid contents counts as a finding.
-        let after = quietly(|| look(&disk, Thoroughness::Thorough)).unwrap();
+        let after = quietly(|| file_report(&disk, Thoroughness::Thorough)).unwrap();
         seen += usize::from(!after.findings.is_empty());
         if after.findings.is_empty() && after.digest != intact.digest {
             missed.push(format!("{name} byte {at} mask {mask:#x}"));
@@ -113,14 +113,14 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
 #[test]
 fn reports_contents_and_missing_files() {
     let files = stopped_node();
-    let report = look(&files, Thoroughness::Quick).unwrap();
+    let report = file_report(&files, Thoroughness::Quick).unwrap();
     let (log, state) = (report.log.unwrap(), report.state.unwrap());
     assert!(log.purged.is_some() && log.entries > 90 && log.commands == log.entries);
     assert_eq!(state.head.applied.map(|id| id.index()), log.last.map(|id| id.index()));
     assert_eq!(log.identity, state.identity);
     files.lose("state.redb");
-    let report = look(&files, Thoroughness::Thorough).unwrap();
+    let report = file_report(&files, Thoroughness::Thorough).unwrap();
     assert!(report.findings[0].what.contains("missing"), "{:?}", report.findings);
     files.lose("log.wal");
-    assert!(look(&files, Thoroughness::Thorough).is_err());
+    assert!(file_report(&files, Thoroughness::Thorough).is_err());
 }

@@ -77,10 +77,6 @@ const GRAY_COLUMNS: [&str; 11] = [
 pub struct Tables(BTreeMap<String, BTreeSet<String>>);
 
 impl Tables {
-    /// Reads the current schema.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
     pub fn read(session: &mut dyn Session) -> Result<Self, SqlError> {
         let mut tables = Self::default();
         for mut row in session.read(sql::COLUMNS, &[])? {
@@ -91,10 +87,11 @@ impl Tables {
     }
 
     fn unsupported_features(&self) -> Option<String> {
-        let mut lost: Vec<&str> = self.missing().iter().map(|later| later.feature).collect();
-        lost.dedup();
+        let mut features: Vec<&str> =
+            self.missing().iter().map(|addition| addition.feature).collect();
+        features.dedup();
         // Without the main table this is not a Nacos schema, which the first statement reports.
-        (!lost.is_empty() && self.has("config_info", "")).then(|| lost.join("; "))
+        (!features.is_empty() && self.has("config_info", "")).then(|| features.join("; "))
     }
 
     /// Whether a column exists or, if `column` is empty, a table.
@@ -106,9 +103,11 @@ impl Tables {
     fn missing(&self) -> Vec<&'static SchemaAddition> {
         let all = ADDITIONS.iter();
         // A missing table counts as a whole.
-        let is_known =
-            |later: &&SchemaAddition| later.column.is_empty() || self.has(later.table, "");
-        all.filter(is_known).filter(|later| !self.has(later.table, later.column)).collect()
+        let is_relevant =
+            |addition: &&SchemaAddition| addition.column.is_empty() || self.has(addition.table, "");
+        all.filter(is_relevant)
+            .filter(|addition| !self.has(addition.table, addition.column))
+            .collect()
     }
 }
 
@@ -134,33 +133,30 @@ pub struct LegacySession {
 
 /// Inspects the schema and wraps the session if it is an older one. Also returns the features that
 /// it cannot store.
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn adapt(
     mut session: Box<dyn Session>,
 ) -> Result<(Box<dyn Session>, Option<String>), SqlError> {
     let tables = Tables::read(&mut *session)?;
-    let Some(lost) = tables.unsupported_features() else { return Ok((session, None)) };
-    Ok((Box::new(LegacySession { inner: session, tables, adapted: HashMap::new() }), Some(lost)))
+    let Some(features) = tables.unsupported_features() else { return Ok((session, None)) };
+    Ok((
+        Box::new(LegacySession { inner: session, tables, adapted: HashMap::new() }),
+        Some(features),
+    ))
 }
 
 /// What the tables cannot store now. Tables appear during an upgrade or a restore.
-///
-/// # Errors
-/// See [`SqlError`].
 pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>, SqlError> {
     Ok(Tables::read(session)?.unsupported_features())
 }
 
 impl LegacySession {
     fn adapted(&mut self, statement: &str) -> AdaptedStatement {
-        if let Some(known) = self.adapted.get(statement) {
-            return known.clone();
+        if let Some(cached) = self.adapted.get(statement) {
+            return cached.clone();
         }
-        let fitted = adapt_statement(statement, &self.tables);
-        self.adapted.insert(statement.to_owned(), fitted.clone());
-        fitted
+        let adapted = adapt_statement(statement, &self.tables);
+        self.adapted.insert(statement.to_owned(), adapted.clone());
+        adapted
     }
 }
 
@@ -178,24 +174,25 @@ impl Session for LegacySession {
     }
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
-        let no_place = |lost| {
-            let why = format!("the database has an older Nacos schema that cannot store {lost}");
-            Err(SqlError::Rejected(why))
+        let reject = |feature| {
+            let reason =
+                format!("the database has an older Nacos schema that cannot store {feature}");
+            Err(SqlError::Rejected(reason))
         };
-        let (text, unsent) = match self.adapted(statement) {
-            AdaptedStatement::MissingTable(lost) => return no_place(lost),
-            AdaptedStatement::Sent { text, omitted: unsent } => (text, unsent),
+        let (text, omitted) = match self.adapted(statement) {
+            AdaptedStatement::MissingTable(feature) => return reject(feature),
+            AdaptedStatement::Sent { text, omitted } => (text, omitted),
         };
         let mut values = values.to_vec();
-        for (at, lost) in unsent {
+        for (at, feature) in omitted {
             let value = values.remove(at);
             let is_empty = matches!(&value, Value::Null) || value == Value::Text(String::new());
-            if let Some(lost) = lost.filter(|_| !is_empty) {
-                return no_place(lost);
+            if let Some(feature) = feature.filter(|_| !is_empty) {
+                return reject(feature);
             }
             // `ext_info` may be omitted, unless it has a comment.
             if matches!(&value, Value::Text(text) if !read_comment(text).is_empty()) {
-                return no_place(COMMENTS);
+                return reject(COMMENTS);
             }
         }
         self.inner.write(&text, &values)
@@ -225,9 +222,9 @@ fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
     });
     let table = table.unwrap_or_default();
     let mut text = statement.to_owned();
-    let mut unsent = Vec::new();
-    for later in tables.missing().into_iter().filter(|later| later.table == table) {
-        if later.column.is_empty() {
+    let mut omitted = Vec::new();
+    for addition in tables.missing().into_iter().filter(|addition| addition.table == table) {
+        if addition.column.is_empty() {
             let is_read = statement.starts_with("SELECT ");
             let old = old_grays(statement, tables).filter(|_| is_read && table == GRAYS);
             return match old {
@@ -235,19 +232,21 @@ fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
                     text: statement
                         .replace("FROM config_info_gray", &format!("FROM ({old}) AS grays"))
                         .replace(" FOR UPDATE", ""),
-                    omitted: unsent,
+                    omitted,
                 },
-                None => AdaptedStatement::MissingTable(later.feature),
+                None => AdaptedStatement::MissingTable(addition.feature),
             };
         }
         if text.starts_with("SELECT ") {
-            text = text.replace(&format!(" {},", later.column), " '',");
-        } else if let Some((shorter, value)) = without(&text, later.column) {
+            text = text.replace(&format!(" {},", addition.column), " '',");
+        } else if let Some((shorter, value)) = remove_column(&text, addition.column) {
             text = shorter;
-            unsent.extend(value.map(|at| (at, Some(later.feature).filter(|_| !later.is_optional))));
+            omitted.extend(
+                value.map(|at| (at, Some(addition.feature).filter(|_| !addition.is_optional))),
+            );
         }
     }
-    AdaptedStatement::Sent { text, omitted: unsent }
+    AdaptedStatement::Sent { text, omitted }
 }
 
 const GRAYS: &str = "config_info_gray";
@@ -255,9 +254,9 @@ const GRAYS: &str = "config_info_gray";
 /// The rows of the old tables as those of `config_info_gray`, with the columns that this statement
 /// names. `None`: there are no such tables either.
 fn old_grays(statement: &str, tables: &Tables) -> Option<String> {
-    let there = OLD_GRAYS.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
-    let selects = there.map(|(at, (table, name, rule))| {
-        // Ids of both tables, without one twice.
+    let existing = OLD_GRAYS.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
+    let selects = existing.map(|(at, (table, name, rule))| {
+        // Keeps the ids of both tables distinct.
         let mut select = format!("SELECT id * 2 + {at} AS id");
         for column in GRAY_COLUMNS.iter().filter(|column| statement.contains(**column)) {
             match tables.has(table, column) {
@@ -275,15 +274,15 @@ fn old_grays(statement: &str, tables: &Tables) -> Option<String> {
 
 /// Removes a column from an `INSERT` or `UPDATE`, and returns the index of its value. `None` if the
 /// statement does not name the column.
-fn without(statement: &str, column: &str) -> Option<(String, Option<usize>)> {
-    let placeholders = |pieces: &[&str]| pieces.iter().filter(|piece| piece.contains('?')).count();
+fn remove_column(statement: &str, column: &str) -> Option<(String, Option<usize>)> {
+    let placeholders = |parts: &[&str]| parts.iter().filter(|part| part.contains('?')).count();
     if let Some((head, rest)) = statement.split_once(" SET ") {
         let (set, tail) = rest.split_once(" WHERE ")?;
-        let mut pieces: Vec<&str> = set.split(", ").collect();
-        let at = pieces.iter().position(|piece| piece.split(' ').next() == Some(column))?;
-        let value = placeholders(&pieces[..at]);
-        pieces.remove(at);
-        return Some((format!("{head} SET {} WHERE {tail}", pieces.join(", ")), Some(value)));
+        let mut parts: Vec<&str> = set.split(", ").collect();
+        let at = parts.iter().position(|part| part.split(' ').next() == Some(column))?;
+        let value = placeholders(&parts[..at]);
+        parts.remove(at);
+        return Some((format!("{head} SET {} WHERE {tail}", parts.join(", ")), Some(value)));
     }
     let (head, rest) = statement.split_once(" (")?;
     let (columns, rest) = rest.split_once(") VALUES (")?;
@@ -314,29 +313,29 @@ mod tests {
 
     fn sent(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
         match adapt_statement(statement, &tables()) {
-            AdaptedStatement::Sent { text, omitted: unsent } => (text, unsent),
-            nowhere => panic!("{nowhere:?}"),
+            AdaptedStatement::Sent { text, omitted } => (text, omitted),
+            other => panic!("{other:?}"),
         }
     }
 
     #[test]
     fn missing_columns_are_left_out() {
-        let (text, unsent) = sent(sql::SET_CONFIG);
+        let (text, omitted) = sent(sql::SET_CONFIG);
         assert!(!text.contains("encrypted_data_key"), "{text}");
         assert!(text.ends_with("c_schema = ? WHERE id = ?"), "{text}");
-        assert_eq!(unsent, [(10, Some(KEYS))]);
-        let (text, unsent) = sent(sql::ADD_HISTORY);
+        assert_eq!(omitted, [(10, Some(KEYS))]);
+        let (text, omitted) = sent(sql::ADD_HISTORY);
         let expected = "gmt_modified, op_type) VALUES \
                         (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?) RETURNING nid";
         assert!(text.ends_with(expected), "{text}");
-        assert_eq!(unsent, [(13, Some(KEYS)), (10, None), (10, None), (10, None)]);
+        assert_eq!(omitted, [(13, Some(KEYS)), (10, None), (10, None), (10, None)]);
         let (text, _) = sent(sql::LAST_CHANGES);
         assert!(text.contains("tenant_id, '', '', op_type"), "{text}");
         assert_eq!(sent(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
     }
 
     #[test]
-    fn every_statement_fits() {
+    fn every_statement_adapts_to_the_old_schema() {
         for statement in [
             sql::CONFIG,
             sql::CONFIG_LOCKED,
@@ -363,17 +362,17 @@ mod tests {
             sql::HISTORY_OF_ID,
             sql::HISTORY_BEFORE,
         ] {
-            if let AdaptedStatement::Sent { text, omitted: unsent } =
-                adapt_statement(statement, &tables())
+            if let AdaptedStatement::Sent { text, omitted } = adapt_statement(statement, &tables())
             {
                 let count = |text: &str| text.matches('?').count();
-                assert_eq!(count(&text) + unsent.len(), count(statement), "{text}");
-                for later in tables().missing() {
-                    let is_it = text.contains(&format!(" {} ", later.table));
-                    let is_constant = text.contains(&format!("'' AS {}", later.column));
-                    let named =
-                        !later.column.is_empty() && text.contains(later.column) && !is_constant;
-                    assert!(!is_it || !named, "{text} has {}", later.column);
+                assert_eq!(count(&text) + omitted.len(), count(statement), "{text}");
+                for addition in tables().missing() {
+                    let uses_table = text.contains(&format!(" {} ", addition.table));
+                    let is_constant = text.contains(&format!("'' AS {}", addition.column));
+                    let named = !addition.column.is_empty()
+                        && text.contains(addition.column)
+                        && !is_constant;
+                    assert!(!uses_table || !named, "{text} has {}", addition.column);
                 }
             }
         }
