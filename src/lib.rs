@@ -1,4 +1,8 @@
 //! The `nacre` command: its command line, its settings, and starting a node from the other crates.
+//!
+//! The main thread parses a [`cli::command::Command`] and reads the [`settings::Settings`].
+//! [`startup::prepare::prepare`] acquires what a node needs before any core starts, and
+//! [`startup::run::run`] runs the cores' threads until shutdown.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

@@ -1,4 +1,17 @@
-//! The state of one core and how it changes: plain functions from (time, message) to effects.
+//! The naming and config logic of one core, as pure functions from (time, message) to effects.
+//!
+//! Each core's thread owns one [`shard::Shard`], which takes a [`message::Message`] and appends to
+//! [`message::effect::Effects`]. Its [`home::HomeState`] holds the core's connections,
+//! subscriptions and listeners; its [`owner::OwnerState`] holds the services that [`key::CoreMap`]
+//! assigns to the core, and shares each as an immutable [`naming::view::View`]. The Raft core
+//! applies each [`durable::command::Command`] to [`durable::state::ReplicatedState`], and publishes
+//! the result in [`config::table::Tables`], which every core reads without a lock.
+//!
+//! * There is no I/O, clock, thread or `async`, so one seed determines a whole simulated cluster.
+//! * A shard changes only inside its methods, which never wait. Effects are executed in order.
+//! * Home and owner communicate by [`message::CoreRequest`] and [`message::CoreReply`], also on the
+//!   same core. Each request has exactly one response.
+//! * The same commands in the same order give the same replicated state on every node.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![forbid(unsafe_code)]

@@ -1,5 +1,8 @@
 //! `nacre agent`: registration, config files and local discovery for applications without an SDK.
-//! Also `nacre lock`, which shares its client. See README.md beside this file.
+//! Also `nacre lock` ([`lock`]), which shares its client. See README.md beside this file.
+//!
+//! [`run()`] takes the [`Options`] and runs a client of the typed API on a single-threaded tokio
+//! runtime, outside any node. Files are replaced atomically, and only with confirmed values.
 
 #![warn(unused_crate_dependencies)]
 #![forbid(unsafe_code)]

@@ -1,5 +1,9 @@
 //! The AI registry of Nacos 3: MCP servers, A2A agent cards, prompts, skills and agent specs,
 //! stored as configs and services.
+//!
+//! [`install`] adds its routes to the HTTP API, and [`serve_grpc`] serves its gRPC requests.
+//! Handlers run on the `ai` thread and call the shard of the request's core. The crate has no
+//! replicated state of its own: a write commits by a compare-and-set on the resource's record.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

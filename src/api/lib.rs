@@ -1,4 +1,17 @@
 //! The HTTP API, the typed gRPC API, the console and the admin socket.
+//!
+//! Each core has an [`http_api::Api`], which matches a request to a [`http_api::route::Route`] and
+//! runs its [`http_api::operation::Operation`], and a [`typed_api::TypedApi`] for clients generated
+//! from `proto/nacre`. Their handlers are tasks on the core that accepted the connection.
+//! [`local_admin`] serves the admin socket on the Raft core, and reads the files of a stopped node.
+//! The web console is embedded in the binary, and is a client of the HTTP API.
+//!
+//! * Handlers call their core's shard through [`nacre_node::reactor::shard_client::ShardClient`].
+//!   The naming and config rules are in `nacre_shards`, so all APIs share them.
+//! * An HTTP request is authorized before its handler runs. By default, an operation requires the
+//!   permission for its path, and each write is audited.
+//! * Handlers share their thread with the event loop, so long work yields or runs in
+//!   [`nacre_node::jobs`].
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

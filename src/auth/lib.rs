@@ -1,7 +1,16 @@
-//! Authentication: tokens, passwords, and the [`Authenticator`] of each core that checks requests.
+//! Authentication: tokens, passwords, LDAP, OpenID Connect and external authorization.
 //!
-//! What a user may do is decided in `nacre_shards::auth`; this module proves who the user is. Only
-//! a token or a password counts as proof, never a user agent or a server identity header.
+//! Each core has one [`Authenticator`], used by its event loop and its HTTP tasks without a lock.
+//! It verifies a request's [`Credentials`] if the shared [`Policy`] requires that for the
+//! [`Scope`]. Permissions are evaluated in [`nacre_shards::auth`], and optionally by [`ext_authz`].
+//! Tokens are verified on the core; bcrypt, [`ldap`] and the requests to the [`oidc`] provider run
+//! on the threads of [`worker`].
+//!
+//! * [`Authenticator::authorize`] never waits. If a worker or the policy service must decide first,
+//!   it returns an [`authenticator::AuthorizeError`] that names the pending check.
+//! * Only a token or a password authenticates, never a user agent or a server identity header.
+//! * Changing a local user's password revokes that user's tokens.
+//! * No external service delays local logins or another service.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

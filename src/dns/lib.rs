@@ -1,4 +1,8 @@
 //! A DNS server for service discovery without an SDK. See README.md in this directory.
+//!
+//! Each core runs one [`Dns`] on the shared port ([`sockets`]). It maps the names of a [`Zone`] to
+//! services, and responds from a per-core cache that watches them. A negative response is sent only
+//! when it is certain, because resolvers cache it.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

@@ -1,4 +1,8 @@
 //! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
+//!
+//! [`start()`] takes the [`SyncSettings`] and spawns one thread for all I/O with the API server and
+//! one per reconciler. They reach the shards through [`CoreSide`], and work only while this node is
+//! the Raft leader. Each step follows from the current state of both sides.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

@@ -1,5 +1,8 @@
 //! Migration from a running Nacos: `nacre import` copies stored data, `nacre bridge` keeps both
 //! servers in sync while clients move.
+//!
+//! [`import::Import`] and [`bridge::Bridge`] are blocking HTTP clients of two servers, and run
+//! outside any node. An import copies only the differences, so it can be repeated.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

@@ -1,5 +1,8 @@
-//! Clients of the HTTP API: `nacre config`, `service`, `instance`, `namespace`, `login` and
-//! `status --server`.
+//! Clients of the HTTP API: `nacre config`, `service`, `instance`, `namespace`, `login` and `status
+//! --server`.
+//!
+//! [`run`] executes one command of [`args`] with the blocking client in [`http`], outside any node.
+//! Every publish is a compare-and-set, so it can be retried on another node.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

@@ -1,4 +1,8 @@
 //! MySQL, MariaDB or PostgreSQL with Nacos' tables, as the store of configs, namespaces and users.
+//!
+//! [`start`] spawns the `database` thread, which runs each command as one transaction on its one
+//! connection. [`Database`], on the Raft core, sends it the commands and applies the resulting rows
+//! to the shared tables. The rows are authoritative, and other servers may write them too.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 // Only the drivers construct rows and some of the errors.
