@@ -31,7 +31,7 @@ fn main() -> ExitCode {
 fn serve() -> Result<ExitCode, FatalError> {
     let command = Command::parse();
     let environment = source::environment();
-    if let Some(subcommand) = &command.instead {
+    if let Some(subcommand) = &command.subcommand {
         return offline::run(subcommand, &command, environment);
     }
     let settings = load::settings_to_serve(&command, environment)?;

@@ -50,31 +50,38 @@ judged! {
     properties:
     java_3_2_1 is "java-3.2.1":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_restart;
     java_3_1_1 is "java-3.1.1":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_restart;
     java_2_5_1 is "java-2.5.1":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_restart;
     go_2_3_2 is "go-2.3.2":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_restart;
     python_3_2_0 is "python-3.2.0":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_restart;
     python_2_0_11 is "python-2.0.11" (slow):
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_an_outage_it_noticed;
     rust_0_8_3 is "rust-0.8.3" (slow):
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe is_removed_on_disconnect
+        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
+        is_removed_on_disconnect
         redoes_after_restart calls_within_a_millisecond;
     python_rust_0_8_0 is "python_rust-0.8.0":
         registers_and_is_found registers_a_batch_and_replaces_it
@@ -142,9 +149,11 @@ judged! {
     properties_persistent:
     java_3_2_1_persistent is "java-3.2.1": outlive_client_and_crash;
     java_3_1_1_persistent is "java-3.1.1":
-        outlive_client_and_crash service_rejects_mixed_instance_kinds tcp_checks_change_health_both_ways
+        outlive_client_and_crash service_rejects_mixed_instance_kinds
+        tcp_checks_change_health_both_ways
         http_checks_change_health_both_ways metadata_written_later_overrides;
-    go_2_3_2_persistent is "go-2.3.2": outlive_client_and_crash service_rejects_mixed_instance_kinds;
+    go_2_3_2_persistent is "go-2.3.2": outlive_client_and_crash
+        service_rejects_mixed_instance_kinds;
 }
 
 // HTTP clients: heartbeats keep their instances, and changes reach them by datagram or polling.
@@ -152,10 +161,12 @@ judged! {
     properties_http:
     java_1_4_8 is "java-1.4.8":
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
-        expires_without_heartbeats redoes_after_restart is_notified_by_datagram config_operations_work;
+        expires_without_heartbeats redoes_after_restart is_notified_by_datagram
+        config_operations_work;
     npm_2_6_3 is "npm-2.6.3":
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
-        expires_without_heartbeats redoes_after_restart is_notified_by_datagram config_operations_work;
+        expires_without_heartbeats redoes_after_restart is_notified_by_datagram
+        config_operations_work;
     python_http_1_0_0 is "python_http-1.0.0":
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
         expires_without_heartbeats redoes_after_restart config_operations_work;

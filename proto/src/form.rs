@@ -42,7 +42,7 @@ macro_rules! form {
                 match name {
                     $($wire => {
                         self.$field = $crate::value::Value::read(scan)
-                            .map_err(|error| error.within($wire))?;
+                            .map_err(|error| error.in_member($wire))?;
                     })*
                     _ => scan.skip()?,
                 }

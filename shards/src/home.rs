@@ -137,6 +137,11 @@ impl HomeState {
             }
             Message::Authenticated { conn, user } => self.cx.conns.set_user(conn, user),
             Message::Publisher { conn, user } => self.cx.conns.set_user_if_absent(conn, user),
+            Message::Activity { conn } => {
+                if let Some(connection) = self.cx.conns.get_mut(conn) {
+                    connection.record_activity(turn.run_time_ms);
+                }
+            }
             Message::WithoutSetup { conn } => self.cx.conns.without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.cx.conns.server_check(&mut self.cx.env, Waiter { conn, stream }, turn);

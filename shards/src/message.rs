@@ -83,6 +83,8 @@ pub enum Message<'a> {
     Authenticated { conn: ConnKey, user: &'a Subject },
     /// The next call registers ephemeral instances for this authenticated user.
     Publisher { conn: ConnKey, user: &'a Subject },
+    /// A request that the driver handles itself. It keeps the connection alive.
+    Activity { conn: ConnKey },
     /// The client uses a service of generic gRPC tools, which needs no setup.
     WithoutSetup { conn: ConnKey },
     /// `ServerCheckRequest`, which needs no setup.

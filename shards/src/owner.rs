@@ -289,13 +289,12 @@ impl OwnerState {
                 if self.distro.as_mut().is_some_and(|it| it.query_node(from, waiter, to, query)) {
                     return None;
                 }
-                let result =
-                    CallResult::Rejected(CallError::busy("Too many pending forwarded calls."));
-                return Some(CoreReply::ApiReply { waiter, result });
+                let error = CallError::busy("Too many pending forwarded calls.");
+                return Some(CoreReply::ApiReply { waiter, result: CallResult::Rejected(error) });
             }
-            Request::CallResponse { call, response: result } => {
+            Request::CallResponse { call, response } => {
                 if let Some(distro) = &mut self.distro {
-                    distro.on_call_response(call, result, out);
+                    distro.on_call_response(call, response, out);
                 }
                 Reply::Done
             }

@@ -25,7 +25,7 @@ use std::path::PathBuf;
 pub struct Command {
     /// Run a tool instead of the server
     #[command(subcommand)]
-    pub instead: Option<Tool>,
+    pub subcommand: Option<Tool>,
 
     /// Data directory (nacre.data)
     #[arg(long, value_name = "DIRECTORY", global = true)]
@@ -367,7 +367,7 @@ pub struct PasswordSource {
 impl Command {
     /// The flags of the node that is started or checked.
     pub fn server(&self) -> &ServerFlags {
-        match &self.instead {
+        match &self.subcommand {
             Some(Tool::CheckConfig { server, .. } | Tool::Restore { server, .. }) => server,
             _ => &self.server,
         }

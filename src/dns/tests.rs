@@ -176,8 +176,9 @@ proptest! {
                 bytes.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
             }
             let mut out = [0; DATAGRAM_BYTES_MAX];
-            for over in [Transport::Udp, Transport::Tcp] {
-                if let Step::Respond(length) = dns.respond((&bytes, LOCALHOST), over, false, &mut out) {
+            for transport in [Transport::Udp, Transport::Tcp] {
+                let step = dns.respond((&bytes, LOCALHOST), transport, false, &mut out);
+                if let Step::Respond(length) = step {
                     assert!(length >= 12 && length <= out.len());
                 }
             }

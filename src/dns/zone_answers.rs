@@ -49,7 +49,7 @@ impl Dns {
             Rcode::ServFail => Counter::DnsFailed,
             Rcode::Refused => Counter::DnsRefused,
             Rcode::FormErr | Rcode::BadVersion => Counter::DnsMalformed,
-            Rcode::NotImp => Counter::DnsNotBuilt,
+            Rcode::NotImp => Counter::DnsNotImplemented,
         });
         Step::Respond(response.code(code).finish())
     }
@@ -83,25 +83,12 @@ impl Dns {
                 self.finish(query, response, transport, NEGATIVE_TTL_S)
             }
             NameKind::Address(ip) => {
+                let mut write = |octets: &[u8]| {
+                    write_ip(&mut response, Section::Answer, QNAME_OFFSET, TTL_MAX_S, octets);
+                };
                 match ip {
-                    IpAddr::V4(ip) if kind(TYPE_A) => {
-                        write_ip(
-                            &mut response,
-                            Section::Answer,
-                            QNAME_OFFSET,
-                            TTL_MAX_S,
-                            &ip.octets(),
-                        );
-                    }
-                    IpAddr::V6(ip) if kind(TYPE_AAAA) => {
-                        write_ip(
-                            &mut response,
-                            Section::Answer,
-                            QNAME_OFFSET,
-                            TTL_MAX_S,
-                            &ip.octets(),
-                        );
-                    }
+                    IpAddr::V4(ip) if kind(TYPE_A) => write(&ip.octets()),
+                    IpAddr::V6(ip) if kind(TYPE_AAAA) => write(&ip.octets()),
                     _ => {}
                 }
                 self.finish(query, response, transport, TTL_MAX_S)

@@ -186,8 +186,7 @@ mod tests {
     #[test]
     fn only_an_earlier_modification_time_is_a_rollback() {
         let is_conflict = |modified_ms| {
-            let PlannedKey { id, observed: mut observed, mut record, .. } =
-                item("abb", CLUSTER, "", true);
+            let PlannedKey { id, mut observed, mut record, .. } = item("abb", CLUSTER, "", true);
             record.as_mut().unwrap().baseline.local_revision = Some(5);
             observed.local.revision = Some(modified_ms);
             PlannedKey::new(id, observed, record, &Strategy::default()).is_conflict()

@@ -13,7 +13,7 @@
 //!
 //! It does not read a clock (time is an argument) and starts no thread. It blocks only in
 //! [`Engine::wait`], which is where a core sleeps.
-#![allow(unsafe_code)] // Unsafe code is allowed in this module; each block explains why it is sound.
+#![allow(unsafe_code)] // Each block explains why it is sound.
 
 mod counters;
 mod epoll;

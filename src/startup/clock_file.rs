@@ -130,10 +130,10 @@ impl Drop for ClockThread {
 pub fn start(data: &Path) -> ClockThread {
     let path = data.join(FILE);
     let record = read(&path).unwrap_or_else(|reason| {
-        let display = path.display();
+        let shown_path = path.display();
         tracing::warn!(
             target: "nacre::clock",
-            path = %display,
+            path = %shown_path,
             error = %reason,
             "failed to read the clock file; if the system clock was set back since the last run, \
              clients may ignore instance lists until it catches up"

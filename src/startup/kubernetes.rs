@@ -64,7 +64,7 @@ impl Kubernetes {
         Ok(Self())
     }
 
-    pub fn counted(&self, config: MetricsConfig) -> MetricsConfig {
+    pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
         config
     }
 

@@ -44,7 +44,6 @@ use std::mem::take;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
@@ -66,23 +65,19 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     durable::check_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !reserved.console.is_empty());
     let count = settings.cores.len();
-    let (stop, ports) = create_channels(count)?;
-    let tls = tls_ports(&settings)?;
+    let ((stop, ports), tls) = (create_channels(count)?, tls_ports(&settings)?);
     let tables = Arc::new(new_tables(&settings));
     let time = clock_file::start(&settings.data);
     let (redo, limits) = (RedoWindow::new(time.epoch, REDO_WINDOW), Arc::<RateLimits>::default());
     let key = data_key::open(&settings, &signals)?;
     let (webhook, mut kubernetes) =
         start_integrations(&settings, &tables, (&redo, time.epoch), &key)?;
-    let config = kubernetes.add_metrics(webhook.add_metrics(metrics_config(
-        &settings,
-        &tls,
-        (&limits, &key),
-    )));
+    let config = metrics_config(&settings, &tls, (&limits, &key));
+    let config = kubernetes.add_metrics(webhook.add_metrics(config));
     let readiness = config.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
-    let policy =
-        Arc::new(settings.auth.policy(token_key::read_saved(&settings.data, &key.file_cipher())));
+    let saved_key = token_key::read_saved(&settings.data, &key.file_cipher());
+    let policy = Arc::new(settings.auth.policy(saved_key));
     let shared = NodeContext {
         info: Arc::new(api_context(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
@@ -97,10 +92,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
             .map_err(|error| failed("failed to start the password thread", &error))?,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
-        barrier: Arc::new(StartupBarrier {
-            barrier: Barrier::new(count),
-            failed: AtomicBool::new(false),
-        }),
+        barrier: Arc::new(StartupBarrier { barrier: Barrier::new(count), failed: false.into() }),
         tables,
         webhook: webhook.queue(),
         halt: Halt::default(),
@@ -109,21 +101,18 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let disk = durable::start(&settings, &key).map_err(store_failed)?;
     let (mut disk, mut peers) = (Some(disk), peer_port(&settings)?);
     let (mut socket, (started, starts)) = (open_socket(&settings.data), sync_channel(count));
-    let threads: Vec<_> = ports
-        .into_iter()
-        .enumerate()
-        .map(|(core, port)| {
-            let is_last = core + 1 == count;
-            let (disk, socket) = if is_last { (disk.take(), socket.take()) } else { (None, None) };
-            // The console has few users, so one core is enough.
-            let console = if core == 0 { take(&mut reserved.console) } else { Vec::new() };
-            let peers = if is_last { take(&mut peers) } else { Vec::new() };
-            let kubernetes = if is_last { take(&mut kubernetes) } else { Kubernetes::default() };
-            let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
-            spawn(resources, &shared, stop.running(), started.clone())
-        })
-        .collect::<Result<_, _>>()
-        .map_err(|error| failed("failed to start a core's thread", &error))?;
+    let threads = ports.into_iter().enumerate().map(|(core, port)| {
+        let is_last = core + 1 == count;
+        let (disk, socket) = if is_last { (disk.take(), socket.take()) } else { (None, None) };
+        // The console has few users, so one core is enough.
+        let console = if core == 0 { take(&mut reserved.console) } else { Vec::new() };
+        let peers = if is_last { take(&mut peers) } else { Vec::new() };
+        let kubernetes = if is_last { take(&mut kubernetes) } else { Kubernetes::default() };
+        let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
+        spawn(resources, &shared, stop.running(), started.clone())
+    });
+    let threads: Result<Vec<_>, _> = threads.collect();
+    let threads = threads.map_err(|error| failed("failed to start a core's thread", &error))?;
     drop(started);
     let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
     if up == count && stop.phase() == Phase::Running {

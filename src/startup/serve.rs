@@ -75,32 +75,25 @@ pub(super) async fn serve(
             return Err(io::Error::other(error));
         }
     };
-    let core_waker = reactor_state.core_waker();
-    let (shard_client, authenticator) = (
-        reactor_state.core_state.shard_client.clone(),
-        reactor_state.core_state.authenticator.clone(),
-    );
-    let instrumentation = (shared.metrics.core(core), shared.epoch);
+    let (core_waker, state) = (reactor_state.core_waker(), &reactor_state.core_state);
+    let (shard_client, authenticator) = (state.shard_client.clone(), state.authenticator.clone());
+    let metrics = (shared.metrics.core(core), shared.epoch);
     let (info, tables) = (Arc::clone(&shared.info), Arc::clone(&shared.tables));
-    let api = Api::new(info, tables, (shard_client.clone(), authenticator), instrumentation)
+    let api = Api::new(info, tables, (shard_client.clone(), authenticator), metrics)
         .with_read_barrier(reactor_state.core_state.deferred.read_barrier());
     register_typed_api(&reactor_state, &shared);
     ai::serve_grpc(&reactor_state, &api);
     #[cfg(feature = "xds")]
     register_xds(&reactor_state, &shared, core);
-    passwords::maintain_baselines(
-        &reactor_state.core_state.authenticator,
-        reactor_state.replica.as_ref(),
-    );
+    passwords::maintain_baselines(&state.authenticator, reactor_state.replica.as_ref());
     dns_sockets.serve(&reactor_state, &shared);
     shared.core_links.start(core, shard_client.clone());
     if let Some(datagrams) = &reactor_state.core_state.datagrams {
         executor::spawn(datagrams.receive(shard_client.clone())?).detach();
     }
-    let (replica, peer_shard_client) = (reactor_state.replica.clone(), shard_client.clone());
-    if let (Some(socket), Some(raft_core)) =
-        (socket, replica.clone().zip(reactor_state.locks.clone()))
-    {
+    let (replica, peer_client) = (reactor_state.replica.clone(), shard_client.clone());
+    let raft_core = replica.clone().zip(reactor_state.locks.clone());
+    if let (Some(socket), Some(raft_core)) = (socket, raft_core) {
         serve_admin_socket(socket, &shared, core, shard_client, raft_core, &kubernetes);
     }
     monitor_locks(&reactor_state, &shared);
@@ -113,7 +106,7 @@ pub(super) async fn serve(
         if let Some(webhook) = &shared.webhook {
             replica.set_webhook(Arc::clone(webhook));
         }
-        kubernetes.serve(replica, &peer_shard_client, &shared.info.members)?;
+        kubernetes.serve(replica, &peer_client, &shared.info.members)?;
     }
     reactor_state.started = Some(started.clone());
     let reactor = reactor_state.spawn();
@@ -124,8 +117,7 @@ pub(super) async fn serve(
         serving.push(executor::spawn(serve_http(server, listener, api, stop, core)));
     }
     if let (Some(disk), Some(replica)) = (disk, &replica)
-        && let Err(error) =
-            open_store(disk, (peers, peer_shard_client, api), &shared, replica).await
+        && let Err(error) = open_store(disk, (peers, peer_client, api), &shared, replica).await
     {
         let _ = started.send(Err(error));
     }
@@ -473,7 +465,7 @@ async fn update_gauges(server: &Server, api: &Api, metrics: &Core) {
             (Counter::HttpBroken, &counters.protocol_errors),
             (Counter::HttpAcceptErrors, &counters.accept_errors),
             (Counter::HttpRequests, &counters.requests),
-            (Counter::HttpFine, &counters.status_2xx),
+            (Counter::HttpSuccess, &counters.status_2xx),
             (Counter::HttpRefusals, &counters.status_4xx),
             (Counter::HttpFailures, &counters.status_5xx),
         ] {

@@ -211,7 +211,7 @@ fn import_cycles_stay_small() {
         }
     }
     violations.dedup();
-    assert_no_violations("a circle of more files than CIRCLE_FILES_MAX", &violations);
+    assert_no_violations("a circle of more files than CYCLE_FILES_MAX", &violations);
 }
 
 #[test]

@@ -246,12 +246,8 @@ fn history_records_previous_versions() {
     let name = format!("dataId=h&group=G&groupName=G&tenant={namespace}&namespaceId={namespace}");
     let v1 = "/nacos/v1/cs/history";
     let page = get(&server, &format!("{v1}?search=accurate&{name}"));
-    let ops: Vec<&str> = page["pageItems"]
-        .as_array()
-        .expect("rows")
-        .iter()
-        .map(|row| row["opType"].as_str().expect("text"))
-        .collect();
+    let items = page["pageItems"].as_array().expect("rows");
+    let ops: Vec<&str> = items.iter().map(|row| row["opType"].as_str().expect("text")).collect();
     assert_eq!(ops, ["D         ", "U         ", "I         "]);
     assert_eq!((&page["totalCount"], &page["pageItems"][0]["content"]), (&json!(3), &Value::Null));
     let row = |at: usize| {
@@ -427,10 +423,8 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
     let create = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
     assert_eq!(send_ok(&server, "POST", &create).text(), "true");
     assert_eq!(send_ok(&server, "POST", &create).text(), "false", "it is there");
-    assert_eq!(
-        send_ok(&server, "POST", &format!("{v1}?customNamespaceId=a.b&namespaceName=n")).text(),
-        "false"
-    );
+    let invalid = format!("{v1}?customNamespaceId=a.b&namespaceName=n");
+    assert_eq!(send_ok(&server, "POST", &invalid).text(), "false");
     publish_ok(&server, "space1", "d", "x", "");
     let expected = json!({"namespace": "space1", "namespaceShowName": "Space", "namespaceDesc": "d",
                           "quota": 200, "configCount": 1, "type": 1});

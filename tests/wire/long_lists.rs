@@ -183,9 +183,9 @@ fn an_event_filter_with_too_many_namespaces_is_rejected() {
         let mut events: GrpcStream<WatchEventsResponse> =
             GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
         events.send(&WatchEventsRequest { namespaces, ..Default::default() }).unwrap();
-        events.response(WAIT).unwrap().map(drop)
+        events
     };
-    assert_eq!(watch(256), Ok(()));
-    assert!(watch(257).unwrap_err().starts_with("3 "));
+    assert!(!watch(256).next(WAIT).unwrap().resume.is_empty());
+    assert!(watch(257).status(WAIT).unwrap().starts_with("3 "));
     until_metric(&server, r#"nacre_limit_reached_total{limit="event_filter"}"#, 1.0);
 }

@@ -154,8 +154,7 @@ fn main() {
     println!("{CONFIGS} configs shown for the first time: {:.0} ms", (cpu_us() - before) / 1_000.0);
     names_cost("names that begin alike", key);
     names_cost("names without any order", |at| {
-        let data_id =
-            format!("{}.json", String::from_utf8_lossy(&Md5::digest(&at.to_string()).hex()));
+        let data_id = format!("{}.json", Md5::digest(&at.to_string()).to_hex());
         ConfigKey::new(ConfigName { data_id: &data_id, group: "GROUP", namespace: "public" })
             .expect("a valid name")
     });

@@ -93,7 +93,7 @@ impl FuzzyModule for Services {
     fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>) {
         let Some(parsed) = Pattern::parse(&pattern) else { return };
         let directory = cx.env.map.directory(parsed.namespace());
-        let waiter = Waiter { conn, stream: 0 };
+        let waiter = Waiter::without_response(conn);
         cx.env.queues.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
     }
 

@@ -43,9 +43,14 @@ impl Waiter {
         Self { conn: ConnKey::from_ticket(home, 0), stream: 2 }
     }
 
+    /// For a request on behalf of a connection that gets no response, such as a cleanup.
+    pub const fn without_response(conn: ConnKey) -> Self {
+        Self { conn, stream: 0 }
+    }
+
     /// For a core's internal request, whose response is dropped.
     pub const fn no_reply(home: Home) -> Self {
-        Self { conn: ConnKey::from_ticket(home, 0), stream: 0 }
+        Self::without_response(ConnKey::from_ticket(home, 0))
     }
 
     /// The stream that receives the response; `None` if no response is sent.

@@ -77,7 +77,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behaves_like_a_set(steps in proptest::collection::vec((0u16..300, any::<bool>()), 0..200)) {
+        fn behaves_like_a_set(
+            steps in proptest::collection::vec((0u16..300, any::<bool>()), 0..200)
+        ) {
             let mut cores = CoreSet::default();
             let mut model = BTreeSet::new();
             for (core, add) in steps {

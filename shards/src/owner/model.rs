@@ -136,7 +136,7 @@ impl Harness {
             }
             Step::Withdraw(home, slot, service) => {
                 let conn = ConnKey { home: Home(Core(home)), slot, generation: 0 };
-                let waiter = Waiter { conn, stream: 0 };
+                let waiter = Waiter::without_response(conn);
                 let key = self.keys[service].clone();
                 self.request(home, CoreRequest::Withdraw { waiter, service: key });
                 self.published[service].retain(|(other, _)| *other != conn);

@@ -180,7 +180,7 @@ fn response_type_matches_request() {
     assert_eq!(kind_and_type(withdraw(me, &key)), expected, "nothing to withdraw");
     assert_eq!(kind_and_type(withdraw(me, &service(2))), expected, "no such service");
 
-    let no_reply = Waiter { conn: me.conn, stream: 0 };
+    let no_reply = Waiter::without_response(me.conn);
     assert_eq!(state.handle(at(2), Core(1), withdraw(no_reply, &key)), CoreReply::Confirmed);
     let core_request = publish(no_reply, &key, one(&key, "1"));
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);

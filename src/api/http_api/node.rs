@@ -102,7 +102,7 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     if !input.flag("onlyStatus")?.unwrap_or(true) {
         let gauge = |gauge| info.metrics.gauge(gauge);
         let (heartbeat_clients, connected) =
-            (gauge(Gauge::Beating), gauge(Gauge::ConnectionsNaming));
+            (gauge(Gauge::HeartbeatInstances), gauge(Gauge::ConnectionsNaming));
         let instances = gauge(Gauge::Instances);
         let persistent = client::persistent_clients(api).await?;
         let process = Process::read();

@@ -482,7 +482,7 @@ impl<'a> InstanceMirror<'a> {
         let servers = &self.servers;
         let lists =
             parallel::each(&affected, self.jobs, |(to, name)| servers[*to].side.instances(name));
-        let mut clients = HashMap::new();
+        let mut addresses = HashMap::new();
         for ((to, name), list) in affected.into_iter().zip(lists) {
             let mut list = match list {
                 Ok(list) => list,
@@ -496,11 +496,19 @@ impl<'a> InstanceMirror<'a> {
             if let Some(records) = servers[to].records.get(name) {
                 copies::mark_unmarked(&mut list, records, SIDE_NAMES[to], now_ms);
             }
-            clients.insert((to, name), copies::client_addresses(&list));
+            let mirrors = list.iter().filter(|it| is_copy(it)).map(Instance::key);
+            addresses.insert(
+                (to, name),
+                (copies::client_addresses(&list), mirrors.collect::<HashSet<_>>()),
+            );
         }
-        steps.retain(|(to, name, step)| {
-            let is_free = |used: &HashSet<_>| !used.contains(&step.instance().key());
-            !replaces(step) || clients.get(&(*to, *name)).is_some_and(is_free)
+        steps.retain(|(to, name, step)| match (step, addresses.get(&(*to, *name))) {
+            (CopyStep::Register { original, .. }, Some((clients, _))) => {
+                !clients.contains(&original.key())
+            }
+            // A gRPC client has an entry of its own, next to the mirror.
+            (CopyStep::Remove(mirror), Some((_, mirrors))) => mirrors.contains(&mirror.key()),
+            _ => !replaces(step),
         });
     }
 }

@@ -15,7 +15,7 @@ use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
-use nacre_proto::request::{Kind, Request, ai_response_kind};
+use nacre_proto::request::{Kind, ai_response_kind};
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REJECTION_DELAY_MS;
@@ -217,15 +217,13 @@ impl Incoming<'_> {
     fn ai_request(&mut self, stream: u32, bytes: &[u8]) {
         let Ok(payload) = PayloadView::decode(bytes) else { return };
         let Some(response_kind) = ai_response_kind(payload.kind) else { return };
-        // A health check records the connection's activity. Its response is sent only if it is the
-        // error for a missing setup.
-        let (conn, is_registered) = (self.conn, self.shard.is_registered(self.conn));
-        let (app, tag, author, request) = (None, None, None, Ok(Some(Request::HealthCheck)));
-        let checked = if is_registered { 0 } else { stream };
-        self.dispatch(Message::Call { conn, stream: checked, app, tag, author, request });
-        if !is_registered {
-            return;
+        let conn = self.conn;
+        if !self.shard.is_registered(conn) {
+            // Any call before the setup gets the same error.
+            let (app, tag, author, request) = (None, None, None, Ok(None));
+            return self.dispatch(Message::Call { conn, stream, app, tag, author, request });
         }
+        self.dispatch(Message::Activity { conn });
         let calls = self.task_calls.payloads();
         let connection = calls.connection(conn);
         let Some(handler) = calls.handler() else {

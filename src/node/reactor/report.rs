@@ -60,7 +60,10 @@ impl MetricsReporter {
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
         // Once per node, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
-            metrics.gauge(Gauge::OpenDoor, u64::from(!core_state.authenticator.policy().clients));
+            metrics.gauge(
+                Gauge::ClientAuthDisabled,
+                u64::from(!core_state.authenticator.policy().clients),
+            );
             let all = core_state.authenticator.identities().load();
             let users = core_state.authenticator.policy().known_passwords.users(&all);
             metrics.gauge(Gauge::KnownPasswords, users.len() as u64);
@@ -184,7 +187,7 @@ fn shard_counters(metrics: &metrics::Core, counts: &ShardMetrics) {
     metrics.set(Counter::LimitSubscriptions, home.rejections.subscriptions);
     metrics.set(Counter::LimitPublications, home.rejections.published);
     metrics.set(Counter::LimitFuzzyWatches, home.rejections.fuzzy_watches);
-    metrics.set(Counter::LimitAsks, home.rejections.queue_full);
+    metrics.set(Counter::LimitCoreRequests, home.rejections.queue_full);
     let modules = [
         Gauge::ConnectionsNaming,
         Gauge::ConnectionsConfig,
@@ -204,7 +207,7 @@ fn shard_counters(metrics: &metrics::Core, counts: &ShardMetrics) {
     metrics.gauge(Gauge::Subscribers, counts.subscriptions as u64);
     metrics.gauge(Gauge::FuzzyWatches, counts.patterns as u64);
     metrics.gauge(Gauge::PushesPending, counts.pushes_waiting as u64);
-    metrics.gauge(Gauge::AsksUnderWay, counts.requests_in_flight as u64);
+    metrics.gauge(Gauge::PendingCoreRequests, counts.requests_in_flight as u64);
 }
 
 fn api_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &ServiceCounts) {
@@ -221,11 +224,11 @@ fn api_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &Service
         metrics.set(Counter::PolicyAllowed, policy.allowed);
         metrics.set(Counter::PolicyRefused, policy.denied);
         metrics.set(Counter::PolicyRemembered, policy.cached);
-        metrics.set(Counter::PolicySilent, policy.unavailable);
+        metrics.set(Counter::PolicyTimeouts, policy.unavailable);
         metrics.set(Counter::PolicyBusy, policy.busy);
     }
     metrics.gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
-    metrics.gauge(Gauge::Beating, owner.heartbeats as u64);
+    metrics.gauge(Gauge::HeartbeatInstances, owner.heartbeats as u64);
     metrics.gauge(Gauge::Pollers, owner.pollers as u64);
     metrics.set(Counter::BeatsUnhealthy, owner.timed_out);
     metrics.set(Counter::BeatsRemoved, owner.expired);

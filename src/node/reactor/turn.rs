@@ -267,12 +267,12 @@ impl Reactor {
         for (to, core_reply) in outgoing.replies.drain(..) {
             let sent = self.port.send_reply(to, core_reply);
             assert!(sent.is_ok(), "every ask under way has its answer's place in the lane");
-            self.core_state.metrics.inc(Counter::MeshTells);
+            self.core_state.metrics.inc(Counter::CoreReplies);
         }
         for (to, core_request) in outgoing.requests.drain(..) {
             let sent = self.port.send_request(to, core_request);
             assert!(sent.is_ok(), "the shard keeps its asks under way below the lane's size");
-            self.core_state.metrics.inc(Counter::MeshAsks);
+            self.core_state.metrics.inc(Counter::CoreRequests);
         }
         self.port.wake_written();
         for proposal in outgoing.proposals.drain(..) {

@@ -74,7 +74,7 @@ entries! {
         LimitUnverifiedConfigs ["limit" = "unverified_configs"],
         LimitConfigPatterns ["limit" = "config_fuzzy_patterns"],
         LimitConfigMatches ["limit" = "config_fuzzy_matches"],
-        LimitAsks ["limit" = "asks_under_way"],
+        LimitCoreRequests ["limit" = "asks_under_way"],
         LimitPolls ["limit" = "long_polls"],
         LimitPollReceipts ["limit" = "poll_receipts"],
         LimitLockClaims ["limit" = "locks"],
@@ -149,7 +149,7 @@ entries! {
         PolicyAllowed ["outcome" = "allowed"],
         PolicyRefused ["outcome" = "refused"],
         PolicyRemembered ["outcome" = "remembered"],
-        PolicySilent ["outcome" = "no_answer"],
+        PolicyTimeouts ["outcome" = "no_answer"],
         PolicyBusy ["outcome" = "busy"],
     }
     "nacre_token_keys", "Token signing key reloads, by outcome" {
@@ -252,8 +252,8 @@ entries! {
     "nacre_ring_enters", "System calls made to io_uring" { Enters [] }
     "nacre_ring_completions", "Completions of io_uring requests" { Completions [] }
     "nacre_mesh_messages", "Messages sent to other cores, by lane" {
-        MeshAsks ["lane" = "ask"],
-        MeshTells ["lane" = "tell"],
+        CoreRequests ["lane" = "ask"],
+        CoreReplies ["lane" = "tell"],
     }
     "nacre_core_turns", "Event loop iterations" { Turns [] }
     "nacre_core_sleeps", "Times an idle core went to sleep" {
@@ -276,7 +276,7 @@ entries! {
     }
     "nacre_http_requests", "HTTP/1 requests" { HttpRequests [] }
     "nacre_http_answers", "HTTP/1 responses, by status class" {
-        HttpFine ["status" = "2xx"],
+        HttpSuccess ["status" = "2xx"],
         HttpRefusals ["status" = "4xx"],
         HttpFailures ["status" = "5xx"],
     }
@@ -334,7 +334,7 @@ entries! {
         DnsFailed ["code" = "servfail"],
         DnsRefused ["code" = "refused"],
         DnsMalformed ["code" = "formerr"],
-        DnsNotBuilt ["code" = "notimp"],
+        DnsNotImplemented ["code" = "notimp"],
     }
     "nacre_dns_truncated", "DNS responses truncated to fit a datagram" { DnsTruncated [] }
     "nacre_dns_forwarded", "DNS queries forwarded to upstream servers, by outcome" {
@@ -359,7 +359,7 @@ entries! {
     }
     "nacre_services", "Services listed" { Services [] }
     "nacre_instances", "Instances published" { Instances [] }
-    "nacre_open_door", "1 if client authentication is disabled" { OpenDoor [] }
+    "nacre_open_door", "1 if client authentication is disabled" { ClientAuthDisabled [] }
     "nacre_known_passwords", "Users with a well-known password" { KnownPasswords [] }
     "nacre_clock_behind_seconds", "How far the system clock is behind after a recent step back" {
         ClockBehind []
@@ -367,7 +367,7 @@ entries! {
     "nacre_publishers", "Clients with registered instances" { Publishers [] }
     "nacre_subscribers", "Subscriptions" { Subscribers [] }
     "nacre_fuzzy_watches", "Fuzzy watches" { FuzzyWatches [] }
-    "nacre_beating_instances", "Instances kept alive by heartbeats" { Beating [] }
+    "nacre_beating_instances", "Instances kept alive by heartbeats" { HeartbeatInstances [] }
     "nacre_checked_instances", "Instances with active health checks" { Checked [] }
     "nacre_unchecked_instances", "Instances whose health is not checked, by reason" {
         UncheckedForbidden ["why" = "address_forbidden"],
@@ -424,7 +424,7 @@ entries! {
     "nacre_pushes_pending", "Subscriptions with a newer state than was sent or acknowledged" {
         PushesPending []
     }
-    "nacre_asks_under_way", "Pending requests to other cores" { AsksUnderWay [] }
+    "nacre_asks_under_way", "Pending requests to other cores" { PendingCoreRequests [] }
     "nacre_send_backlog_bytes", "Bytes queued for clients" { SendBacklogBytes [] }
     "nacre_http_connections", "HTTP/1 connections open" { HttpConnections [] }
     "nacre_http_buffered_bytes", "Buffered bytes of requests, by part" {

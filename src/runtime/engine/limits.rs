@@ -49,7 +49,7 @@ pub const RECEIVE_BUFFER_BYTES: u32 = 4_096;
 /// Bytes that may wait to be read by one client before it is disconnected ([`BacklogFull`]).
 /// Above the largest message (10 MiB) and its framing.
 ///
-/// [`BacklogFull`]: crate::engine::CloseWhy::BacklogFull
+/// [`BacklogFull`]: crate::engine::CloseCause::BacklogFull
 pub const BACKLOG_BYTES_MAX: usize = 12 * 1_024 * 1_024;
 
 /// Unsent bytes that the kernel accepts for one socket (TCP_NOTSENT_LOWAT); bytes in flight are not

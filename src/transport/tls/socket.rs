@@ -84,7 +84,7 @@ impl Socket {
 
     fn reject(&mut self, reason: Option<&io::Error>) {
         self.stage = Stage::Failed;
-        let peer = self.stream.sock.peer_addr().map_or("somebody".to_owned(), |at| at.to_string());
+        let peer = self.stream.sock.peer_addr().map_or("unknown".to_owned(), |at| at.to_string());
         let reason = reason.map_or(String::new(), ToString::to_string);
         self.port.handshakes.record_failure(peer, reason);
     }

@@ -239,7 +239,9 @@ proptest! {
     }
 
     #[test]
-    fn decoding_corrupted_command_never_panics(which in 0usize..26, at in any::<usize>(), byte: u8) {
+    fn decoding_corrupted_command_never_panics(
+        which in 0usize..26, at in any::<usize>(), byte: u8
+    ) {
         let mut bytes = examples()[which].encode().to_vec();
         let at = at % bytes.len();
         bytes[at] = byte;

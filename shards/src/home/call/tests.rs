@@ -140,7 +140,7 @@ fn full_queue_rejects_with_delay_until_a_reply_arrives() {
 
     let effects = bench.handle(Message::Disconnected { conn });
     assert_eq!(requests(&effects).len(), 0, "the withdraw waits behind the publishes");
-    let gone = Waiter { conn: key(1), stream: 0 };
+    let gone = Waiter::without_response(key(1));
     let answer = || CoreReply::Response { waiter: gone, body: response::naming::registered() };
     let mut sent = Vec::new();
     for _ in 0..2 * share {

@@ -22,6 +22,10 @@ use crate::validate::config::Caller;
 use bytes::Bytes;
 use nacre_proto::config::ConfigPublishRequest;
 
+fn caller<'a>(source: &'a WriteSource, turn: &Turn<'_>) -> Caller<'a> {
+    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now }
+}
+
 impl HomeState {
     /// Handles one call. The reply is sent now or later.
     pub(crate) fn config_api_call(
@@ -31,46 +35,37 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let env = &mut self.cx.env;
+        let rules = &env.settings.config;
         match call {
             Call::Publish { request, source } => {
                 self.publish_for(ticket, &request, None, &source, turn)
             }
             Call::Batch { batch, source } => self.batch_for(ticket, &batch, &source, turn),
-            Call::PublishGray { request, gray, source } => self.publish_for(
-                ticket,
-                &request,
-                Some(validate::gray::draft(&gray)?),
-                &source,
-                turn,
-            ),
+            Call::PublishGray { request, gray, source } => {
+                let gray = validate::gray::draft(&gray)?;
+                self.publish_for(ticket, &request, Some(gray), &source, turn)
+            }
             Call::RemoveGray { request, source } => {
-                let caller =
-                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
-                let command =
-                    validate::config::remove_gray(&request, &env.settings.config, caller)?;
+                let caller = caller(&source, turn);
+                let command = validate::config::remove_gray(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_for(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
-                let caller =
-                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
-                let command = validate::config::remove(&request, &env.settings.config, caller)?;
+                let command = validate::config::remove(&request, rules, caller(&source, turn))?;
                 env.counters.configs.removes += 1;
                 self.propose_for(source.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, source } => {
-                let caller =
-                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
-                let (tables, rules) = (&env.config_tables, &env.settings.config);
+                let caller = caller(&source, turn);
+                let tables = &env.config_tables;
                 let command = validate::config::registry_publish(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
                 self.propose_for(source.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, source } => {
-                let caller =
-                    Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
-                let command =
-                    validate::config::registry_remove(&request, &env.settings.config, caller)?;
+                let caller = caller(&source, turn);
+                let command = validate::config::registry_remove(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_for(source.purpose, ticket, command, turn)
             }
@@ -94,11 +89,8 @@ impl HomeState {
             }
             Call::Listeners { core, filter, from } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
-                self.request_core(
-                    core,
-                    CoreRequest::Listeners { waiter, filter: Box::new(filter), from },
-                    turn,
-                )
+                let request = CoreRequest::Listeners { waiter, filter: Box::new(filter), from };
+                self.request_core(core, request, turn)
             }
             Call::QueryClients { core, query } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
@@ -116,7 +108,7 @@ impl HomeState {
         source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
+        let caller = caller(&source, turn);
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
@@ -130,7 +122,7 @@ impl HomeState {
         source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now };
+        let caller = caller(&source, turn);
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         validate::read::check_ready(tables)?;
         let command = validate::batch::command(batch, tables, rules, caller)?;

@@ -107,7 +107,7 @@ impl Connections {
         is_redirected: bool,
         turn: &mut Turn<'_>,
     ) {
-        let waiter = Waiter { conn, stream: 0 };
+        let waiter = Waiter::without_response(conn);
         if env.phase == Phase::Stopping {
             return;
         }

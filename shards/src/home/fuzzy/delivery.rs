@@ -96,7 +96,7 @@ impl<N> Delivery<N> {
     }
 
     fn is_batch(&self, kind: SyncKind, pattern: &str) -> bool {
-        matches!(&self.payload, Payload::Sync(sync) if sync.kind == kind && *sync.pattern == *pattern)
+        matches!(&self.payload, Payload::Sync(it) if it.kind == kind && *it.pattern == *pattern)
     }
 
     /// Records a negative ack or a timeout, and schedules the retry.

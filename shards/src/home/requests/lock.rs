@@ -116,7 +116,7 @@ impl Connections {
         let Some(connection) = self.get_mut(conn) else { return };
         if connection.links.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
             let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
-            let request = CoreRequest::Lock { waiter: Waiter { conn, stream: 0 }, call };
+            let request = CoreRequest::Lock { waiter: Waiter::without_response(conn), call };
             env.queues.send_or_queue(env.map.raft_core(), request, turn);
         }
     }

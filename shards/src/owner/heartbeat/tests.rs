@@ -124,7 +124,9 @@ fn timeouts_are_clamped() {
 proptest! {
     /// The index finds exactly the instances in the table.
     #[test]
-    fn table_matches_map_model(steps in proptest::collection::vec((0i32..8, any::<bool>()), 0..200)) {
+    fn table_matches_map_model(
+        steps in proptest::collection::vec((0i32..8, any::<bool>()), 0..200)
+    ) {
         let mut bench = Fixture::new();
         let service = bench.service("s");
         let mut model: BTreeMap<i32, u32> = BTreeMap::new();

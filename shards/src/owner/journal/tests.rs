@@ -45,7 +45,7 @@ fn reader_gets_events_after_its_position() {
     let replies = journal.take_replies(0);
     let [(Core(0), READER, page)] = &replies[..] else { panic!("{replies:?}") };
     assert_eq!(names(page), ["1", "2"]);
-    let only = EventFilter { namespaces: vec!["b".into()], kinds: vec![] };
+    let only = EventFilter { namespaces: ["b".into()].into(), kinds: vec![] };
     let again = read(&mut journal, EventRead { after: Some(first.next), filter: only });
     assert_eq!(names(&again.expect("one of b")), ["2"]);
     assert_eq!(journal.take_replies(0), []);
@@ -54,7 +54,7 @@ fn reader_gets_events_after_its_position() {
 #[test]
 fn filtered_events_advance_the_position() {
     let mut journal = Journal::new(1);
-    let none = EventFilter { namespaces: vec![], kinds: vec![Kind::Removed] };
+    let none = EventFilter { namespaces: [].into(), kinds: vec![Kind::Removed] };
     let start = journal.end();
     assert_eq!(read(&mut journal, EventRead { after: Some(start), filter: none }), None);
     for number in 0..2 * INSPECTION_VISITS_MAX {

@@ -50,11 +50,9 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(HandlerError::Response(Box::new(identity::denied(denial, input.path))));
     }
     for item in &mut watched {
-        let entry = encryption::uses_encryption(item.key.name().data_id)
-            .then(|| api.tables.get(item.key.name()));
-        if let Some(md5) =
-            entry.flatten().and_then(|entry| encryption::stored_md5(&entry, &item.md5))
-        {
+        let name = item.key.name();
+        let entry = encryption::uses_encryption(name.data_id).then(|| api.tables.get(name));
+        if let Some(md5) = entry.flatten().and_then(|it| encryption::stored_md5(&it, &item.md5)) {
             item.md5 = md5.into();
         }
     }

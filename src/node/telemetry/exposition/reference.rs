@@ -1,7 +1,7 @@
 //! The metrics of Nacos (`ops.md` 10), which published dashboards use.
 //!
 //! Some duplicate values that also have another name. Metrics of components that this server lacks
-//! (certain queues, locks) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
+//! (certain queues) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
 use super::{CONNECTIONS, Labels, Page, Scrape, seconds, write_counter, write_gauge, write_timer};
 use crate::telemetry::counter::{Counter, Gauge};
@@ -44,7 +44,7 @@ impl Scrape {
             (
                 "nacos_naming_publisher",
                 "Clients with registered instances",
-                Gauge::Beating,
+                Gauge::HeartbeatInstances,
                 Gauge::Publishers,
             ),
             ("nacos_config_subscriber", "Listeners", Gauge::LongPolls, Gauge::Listeners),
@@ -194,7 +194,7 @@ impl Scrape {
             out.encode_descriptor("grpc_server_executor", help, None, MetricType::Gauge)?;
         let cores = self.metrics.cores() as f64;
         let started = self.metrics.counter(Counter::StreamsOpened) as f64;
-        let waiting = self.metrics.gauge(Gauge::AsksUnderWay) as f64;
+        let waiting = self.metrics.gauge(Gauge::PendingCoreRequests) as f64;
         for (name, value) in [
             ("activeCount", cores.min(waiting)),
             ("poolSize", cores),

@@ -62,7 +62,7 @@ fn disconnect_withdraws_publications_and_subscriptions() {
     bench.subscribe(conn, &service(5), true);
     bench.subscribed(conn, &service(5), 1);
     let effects = bench.handle(Message::Disconnected { conn });
-    let waiter = Waiter { conn, stream: 0 };
+    let waiter = Waiter::without_response(conn);
     let expected = [
         CoreRequest::Uninterested { service: service(5) },
         CoreRequest::Withdraw { waiter, service: service(0) },
