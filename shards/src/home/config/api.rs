@@ -35,7 +35,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let env = &mut self.cx.env;
-        let rules = &env.settings.config;
+        let (tables, rules) = (&env.config_tables, &env.settings.config);
         match call {
             Call::Publish { request, source } => {
                 self.publish_for(ticket, &request, None, &source, turn)
@@ -58,7 +58,6 @@ impl HomeState {
             }
             Call::RegistryPublish { request, source } => {
                 let caller = caller(&source, turn);
-                let tables = &env.config_tables;
                 let command = validate::config::registry_publish(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
                 self.propose_for(source.purpose, ticket, command, turn)
@@ -108,7 +107,7 @@ impl HomeState {
         source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = caller(&source, turn);
+        let caller = caller(source, turn);
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
@@ -122,7 +121,7 @@ impl HomeState {
         source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = caller(&source, turn);
+        let caller = caller(source, turn);
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         validate::read::check_ready(tables)?;
         let command = validate::batch::command(batch, tables, rules, caller)?;
