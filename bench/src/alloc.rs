@@ -9,8 +9,7 @@ static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
 /// To be used as a benchmark's `#[global_allocator]`.
 pub struct CountingAllocator;
 
-/// The sum of requested bytes that are not freed yet. What the allocator adds by rounding (up to an
-/// eighth) is not included.
+/// Bytes currently allocated, excluding the allocator's rounding (up to an eighth).
 pub fn live_bytes() -> usize {
     LIVE_BYTES.load(Relaxed)
 }

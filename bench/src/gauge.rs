@@ -12,9 +12,8 @@ const REPEATS: usize = 9;
 /// Minimum CPU time of a repeat, because the kernel may count it in ticks of 4 ms.
 const REPEAT_NS: u64 = 200_000_000;
 
-/// Environment variable with a fixed number of calls. They run once and without reading the clock.
-/// The difference of two such runs under `valgrind --tool=callgrind` is the number of instructions
-/// for the difference in calls.
+/// Environment variable that fixes the number of calls, which then run once, untimed. Subtracting
+/// two such runs under `valgrind --tool=callgrind` gives the instruction count of the extra calls.
 const TIMES: &str = "NACRE_BENCH_TIMES";
 
 pub fn cpu_ns() -> u64 {
@@ -39,8 +38,8 @@ impl Gauge {
         gauge
     }
 
-    /// Calls `run` with increasing numbers, `times` per step and for the time of a repeat, and
-    /// prints nanoseconds and allocations per call, the budget, and whether it was met.
+    /// Calls `run` with an increasing index, in batches of `times`, for the duration of each
+    /// repeat. Prints nanoseconds and allocations per call, and whether the budget was met.
     pub fn measure(
         &mut self,
         name: &str,
@@ -81,7 +80,6 @@ impl Gauge {
         println!("{name:34} {median:9.1} {spread:>19} {allocs:8.2} {budget_ns:7} {verdict}");
     }
 
-    /// Prints whether all budgets were met.
     pub fn print_summary(&self) {
         match self.over_budget {
             0 => println!("all within their budgets"),

@@ -1,4 +1,4 @@
-//! Benchmarks of single parts, each with a budget.
+//! Benchmarks of individual components, each with a performance budget.
 
 pub mod alloc;
 pub mod gauge;

@@ -17,14 +17,14 @@ use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Half of the overhead that authentication may add to a call. Parsing the request costs the same
-/// either way.
+/// Budget with authentication on: half of the total overhead that it may add to a call. Request
+/// parsing is not included.
 const ON_NS: u64 = 250;
 
 /// With authentication off only one flag is read.
 const OFF_NS: u64 = 20;
 
-/// Users, each with a role of its own, which send requests in turn.
+/// Number of users. Each has its own role; requests rotate among them.
 const USERS: usize = 1_000;
 
 /// Permissions of each role; the matching one is last.

@@ -24,7 +24,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A tenth of what the two system calls of a query take.
+/// Budget: a tenth of the time spent in a query's two system calls.
 const BUDGET_NS: u64 = 500;
 
 const INSTANCES: usize = 5;

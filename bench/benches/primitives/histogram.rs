@@ -13,7 +13,7 @@ const METRICS_NS: u64 = 20;
 /// Finds and increments one of 27,000 counters.
 const HDR_NS: u64 = 30;
 
-/// A minute in nanoseconds, and the number of significant digits: as in `loadgen`.
+/// Histogram range (one minute) and significant digits, the same as in `loadgen`.
 const NS_MAX: u64 = 60_000_000_000;
 const DIGITS: u8 = 3;
 

@@ -55,8 +55,7 @@ pub fn measure(gauge: &mut Gauge) {
     let mut atoms = Atoms::new(ATOM_BYTES);
     let mut strings = DecodeBuffers::default();
     let mut head = Head::default();
-    // Another connection has sent the same fields before, as on any server with more than one
-    // client.
+    // Pre-intern the fields through another connection, as on any server with more than one client.
     let mut other = Table::default();
     decode(&first, &mut other, &mut atoms, &mut strings, &mut head).expect("a good block");
     gauge.measure("hpack: a client's first block", FIRST_NS, 10_000, |_| {

@@ -15,7 +15,7 @@ const ROUND_TRIP_NS: u64 = 250;
 /// Maximum number of messages taken in one turn.
 const BUDGET: usize = 64;
 
-/// As large as a request from a home core to an owner core.
+/// Stand-in with the size of a request from a home core to an owner core.
 type CoreRequest = [u64; 12];
 
 pub fn measure(gauge: &mut Gauge) {

@@ -1,4 +1,4 @@
-//! The cost of a push per further subscriber, when the list is encoded already.
+//! The cost of a push for each additional subscriber, once the instance list is encoded.
 
 use bytes::Bytes;
 use nacre_bench::gauge::Gauge;
@@ -10,10 +10,10 @@ use std::hint::black_box;
 /// and does not allocate.
 const PUSH_NS: u64 = 60;
 
-/// The cost of the trace per push, and again per acknowledgement: forty bytes written in order.
+/// Budget for tracing one push or acknowledgement: a sequential write of 40 bytes.
 const TRACE_NS: u64 = 15;
 
-/// Topics of a busy core, so that every ring of the trace is in use.
+/// Number of topics, large enough to use every ring buffer of the trace.
 const TOPICS: usize = 4_096;
 
 /// Approximate size of a list of ten instances.

@@ -30,7 +30,7 @@ const SERVICES: usize = 10_000;
 const INSTANCES_EACH: usize = 10;
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
-/// Distance from one service to the next. It reaches all of them.
+/// Step between successive service indices. Coprime with `SERVICES`, so all are visited.
 const STRIDE: usize = 7_919;
 
 struct Fixture {

@@ -1,4 +1,4 @@
-//! A timer: inserted into the wheel, expired, returned.
+//! The cost of inserting a timer into the wheel and expiring it.
 
 use nacre_bench::gauge::Gauge;
 use nacre_shards::wheel::{BUCKET_MS, Timer, Wheel};

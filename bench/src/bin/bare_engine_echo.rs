@@ -31,7 +31,7 @@ struct EchoConfig {
     response: Arc<[u8]>,
 }
 
-/// Sends the responses, and stores for each slot how many bytes of a request have arrived.
+/// Connection handler that sends the responses and counts each slot's partial request bytes.
 struct Echo {
     config: EchoConfig,
     partial: Vec<usize>,

@@ -1,9 +1,10 @@
-//! Three nodes on this machine: how fast a change reaches watchers on all of them, and how long
-//! writes wait when a node is killed. Takes a minute.
+//! Runs three local nodes and measures how fast a change reaches subscribers on all of them, and
+//! how long writes stall when a node is killed. Takes a minute.
 //!
 //!     cargo run --profile dist -p nacre-bench --bin cluster -- target/dist/nacre
 
-// A benchmark reads the time, waits and starts threads; code on a core may not.
+// These lints protect code on server cores; a benchmark may read the clock, block and spawn
+// threads.
 #![allow(clippy::disallowed_methods)]
 
 use nacre_client::{Client, Profile, ServiceName, instance};

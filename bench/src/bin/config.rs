@@ -25,7 +25,7 @@ use std::sync::{Arc, LazyLock};
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const CONFIGS: usize = 100_000;
-/// Commands that are applied before the readers' tables are swapped, as in one log entry.
+/// Number of commands applied between swaps of the readers' tables, as for one log entry.
 const BATCH: usize = 64;
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 

@@ -12,7 +12,7 @@ const GROUP: &str = "DEFAULT_GROUP";
 
 const POLL_TIMEOUT_MS: u32 = 120_000;
 
-/// Polls that end before the measurement, so that only the memory of each further poll is counted.
+/// Number of warm-up polls, so that the measurement counts only the marginal memory per poll.
 const WARM_UP: usize = 1_000;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -71,7 +71,7 @@ fn publish(address: &str, content: &str) -> Result<()> {
     if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(response)) }
 }
 
-/// Opens a poll that has the md5 of the first content, so it waits.
+/// Opens a long poll with the MD5 of the initial content, so the server holds it.
 fn poll(address: &str) -> Result<TcpStream> {
     // md5 of "first".
     const MD5: &str = "8b04d5e3775d298e78455efc5ca404d5";

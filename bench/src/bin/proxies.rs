@@ -25,7 +25,7 @@ const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoa
 
 /// The numbers of concurrent streams, measured in turn.
 const STREAMS: [usize; 4] = [1, 10, 100, 1_000];
-/// Changes that are measured with each number of streams.
+/// Number of changes measured for each stream count.
 const CHANGES: u32 = 50;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A stream that is idle for this long has delivered everything.

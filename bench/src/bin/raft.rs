@@ -32,11 +32,12 @@ const IN_FLIGHT: usize = 64;
 const FSYNCS: usize = 500;
 const FSYNC_BYTES: usize = 4_096;
 
-/// Syncs with a pause before each: the latency of a disk that is used 50 times per second.
+/// Number of syncs with a pause before each, to measure disk latency at 50 syncs per second.
 const PACED_FSYNCS: usize = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Configs by number and a bounded history, which write as much to the disk as the server's state.
+/// Stand-in state machine that writes as much to disk as the server's: a config and a history
+/// record per command.
 #[derive(Default)]
 struct Configs {
     contents: HashMap<u64, Bytes, ahash::RandomState>,
@@ -78,7 +79,7 @@ impl Machine for Configs {
 fn command(number: u64) -> Bytes {
     let mut bytes = Vec::with_capacity(8 + CONTENT_BYTES);
     bytes.extend_from_slice(&(number % KEYS).to_le_bytes());
-    // Different bytes, so that no layer can compress them.
+    // Pseudo-random bytes, so that no layer can compress them.
     let mut mixed = number;
     while bytes.len() < 8 + CONTENT_BYTES {
         mixed = mixed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
@@ -221,7 +222,7 @@ fn main() {
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).expect("a folder");
     print_fdatasync(&dir, "before");
-    // A separate process, which ends without an orderly stop and leaves only its files.
+    // Write in a child process that exits without a clean shutdown, leaving only its files.
     let mut child = Command::new(std::env::current_exe().expect("this program"));
     child.arg(&dir).arg(seconds.to_string()).arg("write");
     assert!(child.status().expect("it runs").success());
@@ -230,7 +231,7 @@ fn main() {
     let _ = fs::remove_dir_all(&dir);
 }
 
-/// Writes, then ends as if it had been killed.
+/// Runs the write benchmarks, then exits without a clean shutdown.
 fn write(dir: &Path, seconds: u64) -> ! {
     let started = now();
     let disk = start(dir);

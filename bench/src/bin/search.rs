@@ -1,6 +1,5 @@
-//! The cost of a page of configs among a million on the core that received the request, the cost of
-//! the ordered list of names in memory and per change, and the cost of a page among 100,000
-//! services.
+//! Measures listing one page out of a million configs or 100,000 services, and the memory and
+//! update cost of the sorted name index.
 //!
 //! `cargo run --profile dist -p nacre-bench --bin search`. Measures the CPU time of this thread for
 //! pages of 100; HTTP, JSON and the pauses between steps are not included. Budgets: exact or prefix
@@ -29,7 +28,7 @@ const CONFIGS: usize = 1_000_000;
 const GROUPS: usize = 100;
 const SERVICES: usize = 100_000;
 const SIZE: usize = 100;
-/// The same value as in the server.
+/// Must match the server's constant.
 const STEP_NAMES: usize = 8_192;
 const STEP_GROUPS: usize = 64;
 const ROWS_ORDERED_MAX: usize = 4_096;
