@@ -10,7 +10,7 @@ use nacre_proto::client::response::Response;
 /// rotation.
 const CACHED_MAX: usize = 64;
 
-/// Of responses longer than this, only the last one is cached.
+/// Size above which a response is cached only until the next such response.
 const CACHED_BYTES_MAX: usize = 16 << 10;
 
 /// An additional check of the body of a successful response.
@@ -18,7 +18,7 @@ pub type BodyCheck = Box<dyn Fn(&[u8]) -> Result<(), String>>;
 
 /// Checks responses and counts the wrong ones.
 pub struct ResponseChecker {
-    /// `None` if the responses are not a `Payload`.
+    /// Expected response type; `None` if the responses are not a `Payload`.
     kind: Option<&'static str>,
     test: BodyCheck,
     cached: Vec<Vec<u8>>,

@@ -1,4 +1,4 @@
-//! The command line, and the runs against each target.
+//! Parses the command line and runs the scenario against each target.
 
 mod fleets;
 mod loads;
@@ -111,7 +111,7 @@ fn parse_target(text: &str) -> Result<TargetAddress, String> {
     Ok(TargetAddress { name: name.to_owned(), grpc: nodes.remove(0), other_nodes: nodes })
 }
 
-/// The gRPC address of a node with this HTTP address.
+/// Parses a node's HTTP address and returns its gRPC address.
 fn parse_node(addr: &str) -> Result<SocketAddr, String> {
     let mut addrs = addr.to_socket_addrs().map_err(|error| format!("{addr}: {error}"))?;
     let mut grpc = addrs.next().ok_or_else(|| format!("{addr}: no address"))?;

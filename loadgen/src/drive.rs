@@ -18,13 +18,13 @@ use std::io;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// Maximum number of connections that are being set up at the same time: below any listen backlog.
+/// Maximum concurrent connection setups, kept below any listen backlog.
 pub(crate) const CONNECTING_MAX: usize = 256;
 
-/// Timeout for the next client to complete its setup, after which the run is aborted.
+/// The run is aborted if no client completes its setup for this long.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of different reasons in the report.
+/// Maximum distinct disconnect reasons in the report.
 const REASONS_MAX: usize = 16;
 
 /// The connection that an event belongs to. A scenario may send calls and acknowledgements on it
@@ -69,7 +69,7 @@ struct SocketState {
     sending: bool,
     dirty: bool,
     closed: bool,
-    /// The index of its node in the target.
+    /// Index of the target node that this socket connects to.
     node: u8,
 }
 
@@ -146,17 +146,16 @@ impl EventLoop {
         self.now_ns
     }
 
-    /// Clients that completed their setup.
+    /// Number of clients that completed their setup.
     pub fn ready(&self) -> usize {
         self.ready
     }
 
-    /// Connections that are being set up.
+    /// Number of connections being set up.
     pub fn connecting(&self) -> usize {
         self.connecting
     }
 
-    /// io_uring instances in use.
     pub fn ring_count(&self) -> usize {
         self.engine.ring_count()
     }
@@ -192,7 +191,7 @@ impl EventLoop {
         std::mem::take(&mut self.longest_turn_ns)
     }
 
-    /// Whether Ctrl-C was pressed: the run ends and reports what it has.
+    /// Returns true after Ctrl-C, which ends the run with a partial report.
     pub fn is_interrupted(&self) -> bool {
         interrupt::is_interrupted()
     }
@@ -268,7 +267,7 @@ impl EventLoop {
         let node = candidates.clone().find(is_named).or(candidates.clone().next()).unwrap_or(0);
         assert!(self.links[at].closed, "only what is lost is opened again");
         self.sessions[at] = Session::new(&mut self.script);
-        // The client may still be in the list of those with output.
+        // Keep `dirty`: the client may still be in the list of pending sends.
         self.links[at] =
             SocketState { dirty: self.links[at].dirty, node, ..SocketState::default() };
         self.connect(at);

@@ -28,7 +28,7 @@ const RING_SOCKETS: usize = 19_000;
 /// Maximum size of a table of direct descriptors (kernel: IORING_MAX_FIXED_FILES).
 const RING_SOCKETS_MAX: usize = 1 << 20;
 
-/// File descriptors of the process that count towards nofile besides a ring's sockets.
+/// File descriptors reserved for the rest of the process within the nofile limit.
 const RESERVED_FDS: usize = 256;
 
 #[derive(Debug)]
@@ -185,8 +185,8 @@ mod tests {
     /// Much longer than a few connects take.
     const LONG: Duration = Duration::from_secs(20);
 
-    /// A connect has five steps, and the kernel does only some of them in each call. It gives no
-    /// wake-up for the rest, so the engine must not wait for one.
+    /// A connect has five steps. The kernel runs only some of them per call and does not signal the
+    /// rest, so the engine must not sleep on them.
     #[test]
     fn connects_on_several_rings_do_not_stall() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

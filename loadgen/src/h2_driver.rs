@@ -1,4 +1,4 @@
-//! The second driver: clients on glommio and the `h2` crate, one executor per thread.
+//! An alternative driver that runs clients on glommio and the `h2` crate, one executor per thread.
 //!
 //! It shares no HTTP/2 or socket code with the server or with the native driver, so its figures
 //! do not depend on the behaviour of our own stack. It needs more CPU and memory per client.
@@ -55,7 +55,7 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
     if target.tls.is_some() || !target.bind.is_empty() {
         return Err(io::Error::other("--driver h2 does not support --tls and --bind"));
     }
-    // glommio would panic.
+    // Check first, because glommio panics without io_uring.
     engine::require_io_uring()?;
     let builder = LocalExecutorBuilder::new(Placement::Unbound);
     let executor = builder.io_memory(0).ring_depth(RING_DEPTH).preempt_timer(PREEMPT_TIMER).make();

@@ -1,11 +1,11 @@
 //! MD5 (RFC 1321). Not shared with the server, so that a bug in its MD5 is noticed.
 
-/// Shifts of each round, four steps in turn (RFC 1321, 3.4).
+/// Rotation amounts per round, repeating every four steps (RFC 1321, 3.4).
 const SHIFTS: [[u32; 4]; 4] = [[7, 12, 17, 22], [5, 9, 14, 20], [4, 11, 16, 23], [6, 10, 15, 21]];
 
 const INITIAL_STATE: [u32; 4] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
 
-/// Bytes of a block, and bytes that must fit after the text in the last one.
+/// Block size, and size of the length field that ends the last block.
 const BLOCK_BYTES: usize = 64;
 const LENGTH_BYTES: usize = 8;
 

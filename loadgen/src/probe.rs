@@ -20,7 +20,7 @@ enum Source {
 }
 
 impl Probe {
-    /// A process by its id. Fails immediately if it does not exist.
+    /// Creates a probe for a process id. Fails if the process does not exist.
     pub fn from_pid(pid: u32) -> io::Result<Self> {
         let probe = Self(Source::Dir(format!("/proc/{pid}")));
         let context = |error| io::Error::other(format!("process {pid}: {error}"));
@@ -28,8 +28,8 @@ impl Probe {
         Ok(probe)
     }
 
-    /// A process id, or `@FILE` with the id in it. The file may change when the server is
-    /// restarted. Commas separate the processes of a cluster.
+    /// Parses a process id, or `@FILE` containing one (the file may change when the server
+    /// restarts). Commas separate the processes of a cluster.
     pub fn parse(text: &str) -> io::Result<Self> {
         if text.contains(',') {
             let probes = text.split(',').map(Self::parse).collect::<io::Result<_>>()?;
@@ -67,7 +67,7 @@ impl Probe {
         self.schedstat(0)
     }
 
-    /// Time that its threads were ready to run but waited for a core.
+    /// Time that the process's threads spent runnable but waiting for a CPU.
     pub fn run_queue_wait_ns(&self) -> io::Result<u64> {
         self.schedstat(1)
     }

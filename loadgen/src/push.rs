@@ -4,7 +4,8 @@
 use crate::drive::EventContext;
 use nacre_client::envelope::Envelope;
 
-/// The id's key is first searched for within this many bytes of each end, where servers write it.
+/// `requestId` is first searched for within this many bytes of each end of the body, where servers
+/// write it.
 const NEAR_BYTES: usize = 96;
 
 /// The `requestId` of a push, found by text search instead of JSON parsing. That is safe because

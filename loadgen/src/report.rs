@@ -60,7 +60,6 @@ impl Report {
         }
     }
 
-    /// Target, scenario and workload in a line.
     pub fn title(&self) -> String {
         format!("{} {}: {}", self.target, self.scenario, self.workload)
     }
@@ -150,7 +149,7 @@ impl Report {
         self.figures.get(name)?.as_f64()
     }
 
-    /// The name of the measured server.
+    /// The name of the server under test.
     pub fn target(&self) -> &str {
         &self.target
     }

@@ -45,7 +45,7 @@ pub enum Driver {
 /// The server or cluster under test, and how to connect.
 #[derive(Debug, Clone)]
 pub struct Target {
-    /// Its name in reports.
+    /// The target's name in reports.
     pub name: String,
     /// The gRPC address.
     pub address: SocketAddr,
@@ -55,7 +55,7 @@ pub struct Target {
     pub threads: usize,
     /// Only `unary` and `fanout` support [`Driver::H2`].
     pub driver: Driver,
-    /// The thread that uses this value; set for the duration of a run.
+    /// The current thread's handle to the run's group of threads; set for the duration of a run.
     pub team: Team,
     /// Source addresses to use; if empty, they are chosen automatically.
     pub bind: Vec<IpAddr>,
@@ -66,7 +66,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// A server whose process is not measured.
+    /// Creates a target without CPU and memory measurement.
     pub fn new(name: &str, address: SocketAddr) -> Self {
         Self {
             name: name.to_owned(),
@@ -86,7 +86,6 @@ impl Target {
         Self { server: Some(server), ..self }
     }
 
-    /// Creates an event loop for `clients` clients of a module.
     fn event_loop(&self, module: &str, clients: usize) -> io::Result<EventLoop> {
         EventLoop::new(self, module, clients)
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 /// The longest latency that a histogram can distinguish: a minute.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-/// Significant digits kept.
 const DIGITS: u8 = 3;
 
 /// Approximate maximum number of intervals of a long run.
@@ -29,10 +28,10 @@ pub fn record(histogram: &mut Histogram<u64>, ns: u64) {
 /// One interval of a run: its start, its length, and its latencies.
 #[derive(Debug, Clone)]
 pub struct TimeSlice {
-    /// Since the start of the measured part.
+    /// Offset from the start of the measurement.
     pub start: Duration,
     pub length: Duration,
-    /// Encoded, because a histogram in memory takes 256 KiB.
+    /// The serialized histogram; a decoded one takes 256 KiB.
     bytes: Vec<u8>,
 }
 

@@ -134,12 +134,12 @@ pub struct Session {
     out: Vec<u8>,
 }
 
-/// A run may have a million sessions. With its socket, cached lists and table entries a client
-/// takes less than 1 KiB.
+/// Keep `Session` small: a run may have a million. With its socket, cached lists and table entries
+/// a client takes less than 1 KiB.
 const _: () = assert!(size_of::<Session>() <= 240 && size_of::<Call>() <= 48);
 
 impl Session {
-    /// A new connection; its first bytes are available immediately.
+    /// Creates a session with the preface and ServerCheck already queued for sending.
     pub fn new(script: &mut Script) -> Self {
         let mut session = Self {
             phase: Phase::Checking,

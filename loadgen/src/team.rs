@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// How often a waiting thread checks whether the others have arrived.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// One thread's view of its team.
+/// One thread's handle to the group of threads that perform a run.
 #[derive(Debug, Clone)]
 pub struct Team {
     index: usize,
@@ -39,7 +39,7 @@ impl Drop for ExitGuard<'_> {
 }
 
 impl Team {
-    /// The first thread of a team of this size.
+    /// Creates a team of `size` threads and returns the first thread's handle.
     pub fn new(size: usize) -> Self {
         let reached = (0..size.max(1)).map(|_| AtomicUsize::new(0)).collect();
         let shared = TeamState { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
@@ -69,7 +69,8 @@ impl Team {
             }
             results
         });
-        // A stable sort: the errors of threads that only aborted because of another one come last.
+        // Sort errors of threads that merely aborted to the end, so that the root cause is
+        // returned.
         results.sort_by_key(|it| it.as_ref().is_err_and(|error| error.kind() == ABORTED));
         results.into_iter().collect()
     }
@@ -82,12 +83,12 @@ impl Team {
         self.shared.reached.len()
     }
 
-    /// Whether this thread does the work that is done only once.
+    /// Returns true for the first thread, which does the work needed only once per run.
     pub fn is_leader(&self) -> bool {
         self.index == 0
     }
 
-    /// Time zero of all threads.
+    /// The start time that all threads measure from.
     pub fn epoch(&self) -> Instant {
         self.shared.epoch
     }

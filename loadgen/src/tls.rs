@@ -29,7 +29,7 @@ impl Tls {
         let mut roots = RootCertStore::empty();
         let certificates = CertificateDer::pem_file_iter(ca_file);
         for certificate in certificates.map_err(|error| invalid(error.to_string()))? {
-            // The parser's error quotes its input, which may be a private key.
+            // Discard the parser's error: it quotes its input, which may be a private key.
             let certificate = certificate.map_err(|_| invalid("malformed PEM".to_owned()))?;
             roots.add(certificate).map_err(|error| invalid(error.to_string()))?;
         }

@@ -1,4 +1,4 @@
-//! Errors of a client, as separate variants that tests can match on.
+//! Client errors, with separate variants that tests can match on.
 
 use crate::envelope::EnvelopeError;
 use std::{fmt, io, time::Duration};
@@ -15,9 +15,9 @@ pub enum ClientError {
     Grpc { status: i32, message: String },
     /// A Nacos response whose `resultCode` is not 200.
     Rejected { kind: String, result_code: i32, error_code: i32, message: String },
-    /// A response of another type than the request's.
+    /// The response type does not match the request.
     WrongKind { expected: &'static str, got: String },
-    /// A successful response without its required member.
+    /// A successful response lacks a required JSON field.
     Missing(&'static str),
     /// The response is not a valid `Payload`.
     Envelope(EnvelopeError),

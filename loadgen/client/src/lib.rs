@@ -42,7 +42,7 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of the setup and of an orderly close. Java waits 5 s for a `SetupAckRequest`.
 pub const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a client sends about itself (`grpc-protocol.md` 7).
+/// The identity and setup behaviour of a client (`grpc-protocol.md` 7).
 #[derive(Debug, Clone)]
 pub struct Profile {
     /// `clientVersion`.
@@ -113,12 +113,12 @@ impl Profile {
 /// [`Client::set_answer_detection`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AckMode {
-    /// As soon as they are read.
+    /// Acknowledge each push as soon as it is read.
     #[default]
     Auto,
-    /// After this delay.
+    /// Acknowledge each push after this delay.
     Delay(Duration),
-    /// Only by the test, with [`Client::ack`].
+    /// The test acknowledges pushes itself with [`Client::ack`].
     Manual,
 }
 
@@ -131,12 +131,12 @@ pub struct Push {
     pub body: Vec<u8>,
     /// `requestId` of the body; `None` on a `SetupAckRequest`.
     pub request_id: Option<String>,
-    /// When it was read from the socket.
+    /// Time at which the push was read from the socket.
     pub at: Instant,
 }
 
 impl Push {
-    /// The body as `M`, when it is one.
+    /// Parses the body as `M`. Fails if the push has another type.
     pub fn parse<M: NamedMessage>(&self) -> Result<M, ClientError> {
         if self.kind != M::NAME {
             return Err(ClientError::WrongKind { expected: M::NAME, got: self.kind.clone() });
@@ -155,7 +155,7 @@ pub struct CallResponse {
 }
 
 impl CallResponse {
-    /// The members that every response has.
+    /// Parses the fields common to all responses.
     pub fn outcome(&self) -> Result<Response, ClientError> {
         Ok(serde_json::from_slice(&self.body)?)
     }

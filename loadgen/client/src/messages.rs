@@ -1,4 +1,4 @@
-//! A gRPC stream of protobuf messages in both directions, on a connection of its own.
+//! A bidirectional gRPC stream of protobuf messages, on a dedicated connection.
 
 use crate::http2::frame::{self, FRAME_BYTES_MAX, flag, kind};
 use crate::raw::{Frame, RawError, RawPeer, header_block_with};

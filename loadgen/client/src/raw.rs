@@ -1,7 +1,8 @@
-//! Sends any bytes over HTTP/2 and reads frames one by one.
+//! A raw HTTP/2 peer that sends arbitrary bytes and reads frames one by one.
 //!
-//! For tests of what no correct client does: floods, torn frames, requests without END_STREAM,
-//! silence. Blocking, one socket, no state except the HPACK decoder. Every wait has a deadline.
+//! Used to simulate misbehaving clients: floods, truncated frames, requests without END_STREAM,
+//! stalls. It blocks on one socket and keeps no state except the HPACK decoder. Every wait has a
+//! deadline.
 
 use crate::clock;
 use crate::envelope;
@@ -11,7 +12,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Shortest timeout of a read: 0 would mean none.
+/// Minimum read timeout, because 0 would disable the timeout.
 const READ_TIMEOUT_MIN: Duration = Duration::from_micros(1);
 
 const READ_BYTES: usize = 64 << 10;

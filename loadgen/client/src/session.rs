@@ -40,7 +40,7 @@ pub(super) enum Command {
     Close,
 }
 
-/// A connection as the test thread sees it.
+/// The test thread's handle to a connection.
 pub(super) struct Session {
     commands: queue::Sender<Command>,
     socket: Arc<Socket>,
@@ -265,8 +265,8 @@ async fn call(
 ) -> Result<CallResponse, ClientError> {
     let mut ready = requests.ready().await.map_err(closed)?;
     let (response, mut stream) = ready.send_request(request, false).map_err(closed)?;
-    // A server may respond before it has read the request (too large, unknown method) and reset the
-    // sending half. Then the response counts, not the error.
+    // Ignore send errors: a server may respond early (request too large, unknown method) and reset
+    // the sending half.
     let _ = stream.send_data(message.into(), true);
     let response = response.await.map_err(closed)?;
     let status = response.status();

@@ -14,7 +14,7 @@ use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 use tokio::sync::mpsc as queue;
 
-/// `AckMode` as milliseconds: 0 is `Auto`, this value is `Manual`.
+/// Value of `ack_after_ms` that encodes `AckMode::Manual`; 0 encodes `Auto`.
 const MANUAL: u64 = u64::MAX;
 
 /// How pushes are acknowledged. Shared with the test thread, which may change it.
@@ -26,7 +26,7 @@ pub(super) struct AckPolicy {
 }
 
 impl Default for AckPolicy {
-    /// Everything is acknowledged at once.
+    /// Acknowledges all pushes immediately.
     fn default() -> Self {
         Self {
             ack_after_ms: AtomicU64::new(0),

@@ -1,4 +1,4 @@
-//! Command-line arguments of scenarios with many complete clients.
+//! Command-line arguments of the scenarios that simulate many full naming clients.
 
 use super::{CommonArgs, parse_duration, run_name};
 use clap::Args;

@@ -10,7 +10,8 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The default time in which bystanders are measured without a broadcast.
+/// Default duration of the baseline phase, in which unrelated clients are measured without a
+/// fan-out.
 const DEFAULT_QUIET: Duration = Duration::from_secs(5);
 
 #[derive(Args)]

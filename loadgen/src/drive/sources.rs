@@ -1,4 +1,4 @@
-//! Source addresses for clients: as many as are needed to have enough ports.
+//! Spreads clients over enough source addresses to avoid running out of ephemeral ports.
 
 use crate::engine::Address;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -36,8 +36,9 @@ impl SourceAddresses {
     }
 }
 
-/// The kernel searches for a free port linearly, first among every second port of the range. When
-/// that half is full, each connect tries thousands of ports. So only a third of the range is used.
+/// Returns the number of clients per source address: a third of the ephemeral port range. The
+/// kernel first scans every second port linearly, so once that half is full, each connect tries
+/// thousands of ports.
 fn clients_per_source() -> usize {
     let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
     let text = text.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A ring of provided buffers, from which the kernel takes one when bytes arrive.
+//! An io_uring ring of provided buffers; the kernel picks one for each receive.
 
 use io_uring::Submitter;
 use io_uring::types::BufRingEntry;

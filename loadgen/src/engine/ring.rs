@@ -17,7 +17,7 @@ const SQ_ENTRIES: u32 = 4_096;
 /// Size of the completion queue: the sends and receives of a turn under high load.
 const CQ_ENTRIES: u32 = 16_384;
 
-/// A socket option's value. Static, because the kernel reads it later.
+/// Value that enables a socket option. Static, because the kernel reads it asynchronously.
 static ON: i32 = 1;
 
 /// The purpose of an entry, stored in the top byte of its user data.
@@ -52,7 +52,7 @@ struct Slot {
     connect_pending: bool,
 }
 
-/// A run may have a million slots.
+/// Keep `Slot` small: a run may have a million of them.
 const _: () = assert!(size_of::<Slot>() <= 48);
 
 pub(super) struct Ring {
@@ -72,9 +72,8 @@ pub(super) struct Ring {
 }
 
 impl Ring {
-    /// The thread waits in its first ring, whose deferred work the kernel does within the thread's
-    /// own calls. Another ring cannot wait for a ring of this kind, so the others are ordinary
-    /// ones.
+    /// Creates a ring. Only the first ring, in which the thread waits, uses `DEFER_TASKRUN`; the
+    /// others cannot, because they are polled from the first.
     pub(super) fn new(sockets: usize, is_first: bool) -> io::Result<Self> {
         let mut builder = IoUring::builder();
         let builder = match is_first {
@@ -293,8 +292,8 @@ impl Ring {
         }
         self.completed = completed;
         self.buffers.publish();
-        // Half of the buffers: if more receives were started than buffers are free, most of them
-        // would fail again, and a burst on n sockets would cost n² receives.
+        // Re-arm at most half as many receives as there are buffers. Otherwise most would fail
+        // again with ENOBUFS, and a burst on n sockets would cost n² receives.
         for _ in 0..buffers::COUNT / 2 {
             let Some((at, generation)) = self.rearm.pop_front() else { break };
             let slot = &self.slots[at as usize];
@@ -304,8 +303,8 @@ impl Ring {
         }
     }
 
-    /// Whether receives are left for the next [`Self::reap`]: no completion will wake the thread
-    /// for them.
+    /// Returns true if receives still await re-arming by [`Self::reap`]. No completion will wake
+    /// the thread for them.
     pub(super) fn must_rearm(&self) -> bool {
         !self.rearm.is_empty()
     }

@@ -13,7 +13,8 @@ use std::io;
 /// Minimum number of values above a quantile for it to be compared.
 const TAIL_VALUES_MIN: f64 = 10.0;
 
-/// Minimum spread of any comparison: three significant digits, the clock, the scheduler.
+/// Minimum spread of any comparison, covering histogram precision, clock resolution and scheduling
+/// noise.
 const SPREAD_MIN: f64 = 0.01;
 
 /// Minimum spread when a side has one run: the difference between repeats on a machine of two cores
@@ -27,7 +28,7 @@ const STUDENT_T: [f64; 30] = [
     2.771, 2.763, 2.756, 2.750,
 ];
 
-/// Beyond the table the quantile hardly changes.
+/// Quantile for degrees of freedom beyond the table, where it hardly changes.
 const STUDENT_T_LARGE: f64 = 2.704;
 
 /// Name suffixes of the figures that are compared, and whether higher is better (true only for
@@ -44,24 +45,24 @@ pub struct Comparison {
     pub text: String,
     /// The number of lines that regressed by more than allowed.
     pub regressions: usize,
-    /// How many figures both sides have.
+    /// Number of figures present on both sides.
     compared: usize,
 }
 
-/// One figure on both sides.
+/// The comparison of one figure between the old and new runs.
 #[derive(Debug)]
 struct Line {
     label: String,
     old: f64,
     new: f64,
-    /// How much worse the new side is: 1.1 is ten per cent worse, whether more or less is better.
+    /// Regression factor: 1.1 means the new side is 10 % worse, whichever direction is better.
     ratio: f64,
     /// The ratio is between `ratio / spread` and `ratio * spread`.
     spread: f64,
 }
 
 impl Line {
-    /// From the samples of both sides; `None` when they cannot be compared.
+    /// Compares the samples of both sides; `None` if they cannot be compared.
     fn new(
         label: String,
         old: &[f64],
@@ -113,7 +114,8 @@ impl Line {
     }
 }
 
-/// Mean and variance of the logarithms; `None` without values, or if one has no logarithm.
+/// Returns the mean and variance of the logarithms; `None` if there are no samples or one is not
+/// positive.
 fn log_stats(samples: &[f64]) -> Option<(f64, f64)> {
     if samples.is_empty() || samples.iter().any(|value| *value <= 0.0) {
         return None;
@@ -194,7 +196,8 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
     }
 }
 
-/// One series of one side as repeats: one per run, or one per interval of a single run.
+/// The repeats of one series on one side: a histogram per run, or per interval if there is a single
+/// run.
 struct Samples(Vec<hdrhistogram::Histogram<u64>>);
 
 impl Samples {
@@ -210,7 +213,7 @@ impl Samples {
         Self(runs.iter().map(|slices| merge_histograms(slices)).collect())
     }
 
-    /// The quantile of each repeat that has enough values; if none has, that of all together.
+    /// Returns the quantile of each repeat with enough values, or else that of all repeats merged.
     fn quantile(&self, quantile: f64) -> Vec<f64> {
         let values = TAIL_VALUES_MIN / (1.0 - quantile);
         let enough = |histogram: &&hdrhistogram::Histogram<u64>| histogram.len() as f64 >= values;

@@ -22,7 +22,7 @@ const NINES_MAX: f64 = 5.0;
 /// Points of a percentile curve, evenly distributed over the axis.
 const CURVE_POINTS: usize = 200;
 
-/// Maximum number of curves; more could not be told apart.
+/// Maximum number of curves; more would be indistinguishable.
 const CURVES_MAX: usize = 12;
 
 /// Line colours that most colour-blind people can distinguish (Okabe and Ito). Further curves
@@ -31,9 +31,9 @@ const COLOURS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00
 
 struct Curve<'a> {
     name: String,
-    /// All repeats together.
+    /// Merged histogram of all repeats.
     total: Histogram<u64>,
-    /// From the first run only: overlaid repeats would be unreadable.
+    /// Intervals of the first run only; overlaid repeats would be unreadable.
     slices: &'a [TimeSlice],
     colour: &'static str,
     dashes: &'static str,
@@ -110,7 +110,7 @@ pub fn svg(runs: &[Run]) -> String {
     out + "</svg>\n"
 }
 
-/// The upper panel: latency by percentile. Each further nine takes the same width.
+/// Draws the upper panel: latency by percentile, with equal width for 90 %, 99 %, 99.9 % and so on.
 fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let totals = curves.iter().map(|curve| &curve.total);
     let extremes = totals.flat_map(|total| [total.value_at_quantile(0.0), total.max()]);

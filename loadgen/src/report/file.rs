@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The start of the comment line.
+/// Prefix of the comment line that holds the JSON.
 const COMMENT_PREFIX: &str = "#nacre-loadgen ";
 
 /// The log's fourth column has the largest value, in milliseconds by convention.
@@ -153,7 +153,6 @@ impl Run {
         files.iter().map(|file| Self::read(file)).collect()
     }
 
-    /// Target, scenario and workload in a line.
     pub fn title(&self) -> String {
         format!("{} {}: {}", self.target, self.scenario, self.workload)
     }

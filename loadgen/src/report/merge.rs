@@ -1,4 +1,4 @@
-//! Merges the reports of the threads of a run, which measured during the same time.
+//! Merges the reports of a run's concurrent threads.
 
 use super::{Line, Report, Source, human_bytes, merge_histograms};
 use crate::series::TimeSlice;
@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 enum MergeRule {
     /// Counts and rates.
     Sum,
-    /// A cost of a whole process, which each thread has divided by its own events only.
+    /// A process-wide cost that each thread divided by only its own event count.
     SharedCost,
     /// A thread's own cost per event.
     Mean,
-    /// Durations, the busiest thread, and what all threads read from the same process.
+    /// Used for durations, the busiest thread's load, and values that all threads read from the
+    /// same process.
     Max,
 }
 
@@ -41,7 +42,7 @@ impl MergeRule {
 }
 
 impl Report {
-    /// One report for all threads. Percentiles are those of the merged histograms.
+    /// Merges the threads' reports into one. Percentiles come from the merged histograms.
     pub fn merge(mut parts: Vec<Self>) -> Self {
         if parts.len() == 1 {
             return parts.remove(0);
@@ -81,7 +82,7 @@ fn rule(parts: &[Report], name: &str) -> MergeRule {
     MergeRule::new(name, lines.any(|line| matches!(&line.source, Source::Count(it) if it == name)))
 }
 
-/// The text of a merged figure: that of a thread with the same value, if there is one.
+/// Formats a merged figure, reusing the text of a thread that has the same value.
 fn text(parts: &[Report], line: &Line, name: &str, value: f64) -> String {
     let same = parts.iter().filter(|part| part.get(name) == Some(value));
     match same.flat_map(|part| &part.lines).find(|other| other.source == line.source) {
@@ -92,7 +93,7 @@ fn text(parts: &[Report], line: &Line, name: &str, value: f64) -> String {
     }
 }
 
-/// The intervals of a series; those with the same start are added.
+/// Merges the intervals of a series across threads, by start time.
 fn merge_slices(parts: &[Report], name: &str) -> Vec<TimeSlice> {
     let mut by_start = BTreeMap::<_, Vec<TimeSlice>>::new();
     let series = parts.iter().flat_map(|part| &part.histograms).filter(|(it, _)| *it == name);

@@ -12,7 +12,7 @@ use std::time::Duration;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
-    /// Clients before memory is measured for the first time.
+    /// Number of clients to connect before the baseline memory measurement.
     pub warmup_clients: usize,
     /// Registrations and subscriptions of each client; at most 100.
     pub per_client: usize,
@@ -29,7 +29,7 @@ pub struct Plan {
     pub run: String,
 }
 
-/// The completed steps of a client, two per registration, are counted in a byte.
+/// Maximum registrations per client. Each takes two setup steps, which are counted in a `u8`.
 pub const PER_CLIENT_MAX: usize = 100;
 
 /// Connects the clients, changes metadata, checks the lists, and reports.

@@ -40,8 +40,8 @@ const STARTS_PER_TURN: usize = 4_096;
 /// Maximum wait of a turn while clients set up.
 const CONNECT_TURN_NS: u64 = 10_000_000;
 
-/// How many clients are tried for a change while their services are still distributing the previous
-/// one.
+/// Number of clients to try for one change; a client is skipped while its service's previous change
+/// is still propagating.
 const CHANGE_ATTEMPTS: u64 = 8;
 
 /// A turn longer than this delays acknowledgements so much that the server may push again.
@@ -69,7 +69,7 @@ pub(super) struct GroupSettings {
     /// The number of clients that change their metadata, and the period in which each does so once.
     pub(super) changers: usize,
     pub(super) change_period: Duration,
-    /// How long to wait for complete clients and the final state when nothing changes any more.
+    /// Maximum time without progress while waiting for clients to complete setup or converge.
     pub(super) timeout: Duration,
     pub(super) run: String,
 }
@@ -179,8 +179,8 @@ impl ClientGroup {
         Ok(())
     }
 
-    /// Starts the measured part: latencies are recorded, changes begin, and a client that had a
-    /// correct list must not lose it.
+    /// Starts the measurement: latencies are recorded, changes begin, and a client's list must not
+    /// regress once it is correct.
     pub(super) fn start_measurement(&mut self, time: Duration, drive: &mut EventLoop) {
         let now_ns = drive.now_ns();
         for series in [
@@ -210,7 +210,7 @@ impl ClientGroup {
         self.mix.iter_mut().for_each(MixedCalls::stop);
     }
 
-    /// Runs everything that is due for this time. Ends early when no client is left, or on Ctrl-C.
+    /// Runs the scheduled calls for `time`. Ends early when no client is left, or on Ctrl-C.
     pub(super) fn hold(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
         let (begin_ns, seconds) = (drive.now_ns(), time.as_secs());
         let end_ns = begin_ns + time.as_nanos() as u64;

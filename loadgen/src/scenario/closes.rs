@@ -1,9 +1,9 @@
 //! `closes`: opens and closes connections while idle clients stay connected, then checks which
 //! resources of the closed ones the kernel still holds.
 //!
-//! Half of them are closed by the client first, half by the server, which gets no HTTP/2 preface
-//! from them. They are ordinary sockets and not those of the generator's io_uring engine, so if
-//! io_uring keeps one, it is the server's.
+//! The client closes half of the connections; the server closes the other half, which send no
+//! HTTP/2 preface. They use ordinary sockets, not the generator's io_uring engine, so any socket
+//! leaked by io_uring is the server's.
 
 mod kernel;
 
@@ -35,8 +35,8 @@ const NO_PREFACE: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 /// Interval between checks while sockets remain.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Open files of the whole machine that may appear independently of the test; the kernel's count is
-/// exact to some 32 per core.
+/// Tolerated growth of the machine's open file count, which the kernel tracks only to about 32 per
+/// core.
 const FILES_TOLERANCE: u64 = 256;
 
 /// Allowed growth of kernel memory on a machine that runs nothing else. Closed connections
@@ -52,7 +52,6 @@ const SERVER_BYTES_MAX: u64 = 16 << 20;
 pub struct Plan {
     /// Clients that connect first and stay idle.
     pub idle_clients: usize,
-    /// Connections to open and close.
     pub connections: usize,
     /// How long the server may take to close a connection, and the kernel to release the last one.
     pub timeout: Duration,

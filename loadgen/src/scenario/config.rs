@@ -157,9 +157,9 @@ struct ConfigClients<'a> {
     keepalive: Series,
     notify: Series,
     notify_last: Series,
-    /// For each notification the longest time that it may have been unread.
+    /// Upper bound on how long each notification waited unread in the socket.
     unread: Series,
-    /// The next steps of listeners, taken after the sockets were read.
+    /// Queued listener requests, sent after the sockets have been read.
     steps: VecDeque<(u32, u8, Step)>,
     content: Series,
     content_last: Series,
@@ -554,7 +554,7 @@ impl<'a> ConfigClients<'a> {
     }
 }
 
-/// Whether `sequence` is older than another one, of which only the low 16 bits are known.
+/// Returns true if `sequence` is older than `other`, comparing the low 16 bits with wraparound.
 fn is_before(sequence: u64, other: u16) -> bool {
     ((sequence as u16).wrapping_sub(other) as i16) < 0
 }

@@ -6,8 +6,8 @@ use crate::report::{Report, human_bytes};
 use crate::series::Series;
 use std::io;
 
-/// If the generator uses more than this share of a core, including the time it waited for one, the
-/// figures say more about the generator than about the server.
+/// CPU share of the generator, including run-queue wait, above which it is reported as the
+/// bottleneck.
 const OWN_CPU_MAX: f64 = 0.9;
 
 /// If a process waited for its core for more than this share of the time, other processes disturbed
@@ -28,13 +28,13 @@ pub(super) struct CostSnapshot {
 }
 
 impl CostSnapshot {
-    /// The current values. Those of the server are zero when it is not measured.
+    /// Takes a snapshot now. The server's values are zero if it is not measured.
     pub(super) fn now(server: Option<&Probe>, drive: &EventLoop) -> io::Result<Self> {
         Self::at(server, drive.now_ns())
     }
 
-    /// The values at `at_ns`. A server that has ended counts as zero; its lost connections report
-    /// what happened.
+    /// Takes a snapshot with timestamp `at_ns`. An exited server counts as zero; the lost
+    /// connections report the failure.
     pub(super) fn at(server: Option<&Probe>, at_ns: u64) -> io::Result<Self> {
         let all = |probe: &Probe| {
             Ok::<_, io::Error>((

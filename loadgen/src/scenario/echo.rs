@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 /// per field, and DATA. `session/tests.rs` checks the number.
 pub const REQUEST_BYTES: usize = 102;
 
-/// Size of nacre's response to it, as measured by `unary`: HEADERS, DATA, trailers.
+/// Size of nacre's HealthCheck response (HEADERS, DATA, trailers), as measured by `unary`.
 pub const RESPONSE_BYTES: usize = 111;
 
 /// The content of requests, which is ignored.
@@ -34,7 +34,7 @@ pub struct Plan {
     pub connections: usize,
     /// Requests in progress, over all connections.
     pub in_flight: usize,
-    /// At least 1, like the size of a response.
+    /// Request and response sizes; both must be at least 1.
     pub request_bytes: usize,
     pub response_bytes: usize,
     pub warmup: Duration,
@@ -47,7 +47,7 @@ struct Connection {
     sending: bool,
     dirty: bool,
     closed: bool,
-    /// Requests in the next batch: the last ones of `started_ns`.
+    /// Number of requests not sent yet; they are the last entries of `started_ns`.
     queued: usize,
     /// Received bytes of an incomplete response.
     partial: usize,
@@ -75,7 +75,7 @@ struct Load {
     in_flight: u64,
     /// Latencies of responses in this time span are recorded.
     window: (u64, u64),
-    /// Responses since it was last set to zero.
+    /// Responses received since the counter was last reset.
     done: u64,
     latency: Series,
 }
@@ -88,7 +88,6 @@ struct Echo {
     now_ns: u64,
 }
 
-/// Connects, sends requests, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let mut echo = Echo::new(plan)?;
     echo.connect(target)?;

@@ -1,10 +1,10 @@
 //! `fanout`: one service with many subscribers. Measures how long a change takes to reach each of
 //! them.
 //!
-//! With bystanders, clients of other services change on a schedule at the same time. Their
-//! latencies show what a broadcast costs other clients.
+//! Optional bystanders (clients of other services) change their instances on a schedule at the same
+//! time. Their latencies show how a broadcast affects unrelated clients.
 //!
-//! The subscribers are divided among the threads. The first one also has the publisher and the
+//! The subscribers are divided among the threads. The first thread also runs the publisher and the
 //! bystanders.
 
 mod h2;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use subscribers::{Broadcast, STALL_TIMEOUT, Subscribers};
 
-/// Changes before the measured ones.
+/// Number of unmeasured warm-up changes.
 const WARMUP_CHANGES: u64 = 3;
 
 /// Maximum number of acknowledgements between two reads of the sockets. A thousand at once would
@@ -42,9 +42,9 @@ pub struct Plan {
     pub changes: u64,
     /// Time between changes. A change waits until the previous one has arrived everywhere.
     pub every: Duration,
-    /// Clients of other services.
+    /// Number of clients of unrelated services.
     pub bystanders: usize,
-    /// Time between one bystander's change and the next one's.
+    /// Interval between successive bystander changes.
     pub bystander_every: Duration,
     /// Time before the first broadcast, in which bystanders are measured alone.
     pub quiet: Duration,
@@ -247,7 +247,7 @@ impl<'a> AllClients<'a> {
         let published = self.publish(sequence, drive);
         let mut last_change = (usize::MAX, drive.now_ns());
         while self.audience.remaining() > 0 && drive.ready() > 0 && !drive.is_interrupted() {
-            // No event reports that another thread's subscribers have received the change.
+            // Poll, because deliveries to other threads' subscribers cause no event here.
             self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)?;
             if self.audience.remaining() != last_change.0 {
                 last_change = (self.audience.remaining(), drive.now_ns());
@@ -264,7 +264,8 @@ impl<'a> AllClients<'a> {
         }
         self.swap_bystander_series();
         match published {
-            // In the measured part a failure is a result, not an error.
+            // During the measurement, a failure is recorded in the report instead of aborting the
+            // run.
             Err(error) if self.audience.measured_from != u64::MAX => self.audience.fail(&error),
             other => other?,
         }

@@ -43,7 +43,7 @@ pub fn instance(number: usize, sequence: u64, metadata_bytes: usize) -> Instance
     Instance { metadata: Some(metadata), ..Instance::new(&format!("10.{b}.{c}.{d}"), 8080) }
 }
 
-/// Subscribes to one service, or ends the subscription.
+/// Builds a subscribe or unsubscribe request for one service.
 pub fn subscribe(run: &str, service: usize, subscribe: bool) -> SubscribeServiceRequest {
     SubscribeServiceRequest {
         namespace: Some("public".into()),
@@ -74,7 +74,8 @@ pub enum RequestSource {
     Register(WriteRequests),
 }
 
-/// Registrations or publishes: client `c` of `clients` owns the services `c`, `c + clients`, ...
+/// Generates registrations or publishes. Client `c` of `clients` owns the services `c`, `c +
+/// clients`, ...
 pub struct WriteRequests {
     message: Vec<u8>,
     service_at: usize,
@@ -99,8 +100,8 @@ impl WriteRequests {
         Self::from_template(message, &wire::data_id(run, 0), configs, clients)
     }
 
-    /// From one message, in which the number at the end of `name` and the sequence number are
-    /// replaced.
+    /// Creates a generator from a template message. Each request overwrites the number at the end
+    /// of `name` and the sequence number.
     pub(super) fn from_template(
         message: Vec<u8>,
         name: &str,
@@ -162,7 +163,7 @@ impl RequestSource {
         }
     }
 
-    /// A rotation of typed requests.
+    /// Creates a source that cycles through `requests`.
     pub fn cycle<M: NamedMessage>(requests: impl IntoIterator<Item = M>) -> Self {
         Self::Cycle(requests.into_iter().map(|request| Script::message(&request)).collect())
     }

@@ -12,16 +12,16 @@ use std::time::Duration;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
-    /// Clients before memory is measured for the first time.
+    /// Number of clients to connect before the baseline memory measurement.
     pub warmup_clients: usize,
     /// Instances and subscribers of each service.
     pub per_service: usize,
     pub keepalive: Duration,
     pub settle: Duration,
     pub hold: Duration,
-    /// Time between one client's change and the next one's; zero for none.
+    /// Interval between successive metadata changes; zero disables them.
     pub change_every: Duration,
-    /// How long to wait for complete clients and the final state when nothing changes any more.
+    /// Maximum time without progress while waiting for clients to complete setup or converge.
     pub timeout: Duration,
     pub run: String,
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
-    /// Clients before memory is measured for the first time: the server has then allocated its
-    /// tables and pools.
+    /// Number of clients to connect before the baseline memory measurement, so that the server has
+    /// allocated its tables and pools.
     pub warmup_clients: usize,
     /// Pause before each measurement.
     pub settle: Duration,

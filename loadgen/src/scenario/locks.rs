@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const CONNECTIONS_MAX: usize = 16;
 
-/// How long the clients may take for their last calls.
+/// Timeout for the clients' last calls after the measurement.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often the main task checks for the end of a phase.

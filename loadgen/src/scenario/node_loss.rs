@@ -18,10 +18,10 @@ const TURN_NS: u64 = 100_000_000;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Its `hold` is the time for which the lists are still checked after the last client has
+    /// The fleet's settings. `hold` is how long lists are still checked after the last client has
     /// recovered.
     pub fleet: fleet::Plan,
-    /// Created when all clients have complete lists: a node may then be stopped.
+    /// File created once all clients have complete lists, to signal that a node may be stopped.
     pub ready_file: Option<PathBuf>,
     /// How long to wait for the loss of a node.
     pub wait: Duration,

@@ -23,8 +23,8 @@ use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-/// The threads of the providers and the bystanders; those of the subscribers follow. Bystanders
-/// run on the caller's thread, whose priority must not change.
+/// Thread indices: bystanders, providers, then the subscribers' threads. Bystanders run on the
+/// caller's thread, whose priority must not change.
 const BYSTANDERS: usize = 0;
 const PROVIDERS: usize = 1;
 const SUBSCRIBERS: usize = 2;
@@ -43,7 +43,7 @@ pub struct Plan {
     pub batch: usize,
     pub every: Duration,
     pub bystanders: usize,
-    /// Time between one bystander's change and the next one's.
+    /// Interval between successive bystander changes.
     pub bystander_every: Duration,
     /// Time before the deployment, in which bystanders are measured alone.
     pub quiet: Duration,
@@ -60,7 +60,7 @@ pub struct Plan {
 struct Deployment {
     /// The old instances below this number may have disconnected.
     retired: AtomicUsize,
-    /// When the last of them began to disconnect.
+    /// Time at which the latest batch of old instances began to disconnect.
     retired_ns: AtomicU64,
 }
 

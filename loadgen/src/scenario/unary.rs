@@ -123,8 +123,8 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     Ok(())
 }
 
-/// Nacos serves a new config only some time after it has acknowledged the publish. If the errors of
-/// the warm-up begin with that, they are a note instead of a failure.
+/// Ends the warm-up. Nacos serves a new config only some time after acknowledging the publish, so
+/// warm-up errors that begin with "config data not exist" become a note, not a failure.
 fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
     if checker.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
         let count = checker.take_wrong();
@@ -181,7 +181,7 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let Some(requests) = preparation(plan) else { return Ok(()) };
     (setup.feed, setup.checker) = requests;
     if plan.request == Request::ServiceQuery {
-        // Once each, because a second batch from another client would add instances.
+        // Send each batch only once: a repeat from another client would add instances.
         setup.limit = plan.services as u64;
     }
     setup.window = (0, u64::MAX);

@@ -16,7 +16,7 @@ const BLOCK_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of a response or push: Nacos' own limit.
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
-/// The window of a response's stream is returned in steps of this size.
+/// Size of each WINDOW_UPDATE sent while a long response arrives.
 const WINDOW_STEP_BYTES: usize = 256 << 10;
 
 type OnEvent<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
@@ -181,7 +181,7 @@ impl Session {
         Ok(())
     }
 
-    /// Returns flow-control window when half of it is used.
+    /// Sends a WINDOW_UPDATE once half of the receive window is consumed.
     fn return_window(&mut self, head: &Head, script: &mut Script) {
         let len = head.len as u32;
         self.recv_consumed += len;

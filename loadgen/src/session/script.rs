@@ -1,4 +1,4 @@
-//! What all sessions to one target share: header blocks, setup messages, spare buffers.
+//! State shared by all sessions to one target: header blocks, setup messages and a buffer pool.
 
 use nacre_client::envelope;
 use nacre_client::http2::hpack::{self, FieldPool, Indexing};
@@ -29,7 +29,6 @@ const FIELDS: [(&str, &str); 4] = [
     ("grpc-accept-encoding", "gzip"),
 ];
 
-/// The state that all sessions of a target share.
 #[derive(Debug)]
 pub struct Script {
     /// Header block of the first unary call: literals that enter the dynamic table.
@@ -50,7 +49,7 @@ pub struct Script {
 }
 
 impl Script {
-    /// For clients of one module (label `module`) that connect to one authority.
+    /// Creates the script for clients with the label `module` that connect to `authority`.
     pub fn new(authority: &str, module: &str) -> Self {
         Self {
             first: first_block(authority),
@@ -146,7 +145,8 @@ fn first_block(authority: &str) -> Vec<u8> {
     block
 }
 
-/// Refers to the entries of [`first_block`]. Its own path becomes the newest entry.
+/// Builds the stream's header block. It refers to the HPACK entries of [`first_block`] and adds its
+/// path as the newest entry.
 fn stream_block() -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_dynamic(FIELDS.len() + 1, &mut block);
@@ -156,7 +156,8 @@ fn stream_block() -> Vec<u8> {
     block
 }
 
-/// Refers to the entries of [`first_block`], whose indexes [`stream_block`] has raised by one.
+/// Builds the header block of later calls. It refers to the HPACK entries of [`first_block`],
+/// shifted by the one that [`stream_block`] added.
 fn repeated_block() -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_dynamic(FIELDS.len() + 2, &mut block);

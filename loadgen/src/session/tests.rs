@@ -138,7 +138,7 @@ fn response_frames(stream: u32, kind: &str, body: &Value) -> Vec<u8> {
 }
 
 #[test]
-fn without_negotiation_probes_until_registered() {
+fn session_without_negotiation_probes_until_registered() {
     let mut peer = Peer::new();
     peer.respond(1, "ServerCheckResponse", &json!({}));
     let kinds: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.kind).collect();
@@ -178,7 +178,7 @@ fn responses_are_decoded_for_any_chunk_size() {
 }
 
 #[test]
-fn long_messages_are_joined_and_their_window_returned() {
+fn long_response_is_reassembled_and_triggers_window_updates() {
     let mut peer = Peer::ready();
     assert!(peer.call(0));
     let text = "x".repeat(600 << 10);
@@ -224,7 +224,7 @@ fn failed_call_does_not_affect_other_calls() {
 }
 
 #[test]
-fn calls_wait_for_windows_and_streams() {
+fn calls_respect_flow_control_and_the_stream_limit() {
     let mut peer = Peer::ready();
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::MAX_CONCURRENT_STREAMS, 2)], &mut bytes);
@@ -319,7 +319,7 @@ fn invalid_http2_ends_the_session() {
 }
 
 #[test]
-fn header_blocks_may_be_continued() {
+fn header_block_split_over_continuation_frames_is_decoded() {
     let mut peer = Peer::ready();
     assert!(peer.call(0));
     let mut block = Vec::new();

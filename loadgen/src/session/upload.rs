@@ -3,7 +3,7 @@
 use super::{OUT_BYTES_MAX, Session};
 use nacre_client::http2::frame::flag;
 
-/// Longer requests are uploaded in chunks. Half of the initial window.
+/// Requests longer than this (half of the initial window) are uploaded in chunks.
 const INLINE_BYTES_MAX: usize = 32 << 10;
 
 /// The part of the connection's window that an upload leaves to other calls and acknowledgements.
@@ -13,7 +13,7 @@ const RESERVED_BYTES: i64 = 8 << 10;
 #[derive(Debug)]
 pub(super) struct Upload {
     pub(super) stream: u32,
-    /// The send window of its stream.
+    /// Send window of the upload's stream.
     pub(super) window: i64,
     message: Vec<u8>,
     sent: usize,

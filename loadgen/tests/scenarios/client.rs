@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Polls a condition that no channel reports.
+/// Polls `condition` until it holds; panics after `TIMEOUT`.
 fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
@@ -20,7 +20,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 #[test]
-fn sets_up_with_and_without_negotiation() {
+fn client_connects_with_and_without_ability_negotiation() {
     let modern = Registry::start(true);
     let client = Client::connect(modern.addr, Profile::default()).unwrap();
     assert!(client.server_abilities().unwrap()["fuzzyWatch"]);
@@ -84,7 +84,7 @@ fn acknowledges_according_to_ack_mode() {
 }
 
 #[test]
-fn distinguishes_error_kinds() {
+fn client_distinguishes_nacos_grpc_and_timeout_errors() {
     let registry = Registry::start(true);
     let no_setup = Profile { setup: false, ..Profile::default() };
     let client = Client::connect(registry.addr, no_setup).unwrap();

@@ -1,4 +1,5 @@
-//! Tests of several nodes: failover, redirects, and the lists that `node-loss` must detect.
+//! Tests against several nodes: failover, redirects, and detection of incomplete lists by
+//! `node-loss`.
 
 use crate::load::{fleet_plan, wait_for};
 use crate::registry::{Registry, RegistryFault};

@@ -27,7 +27,7 @@ fn loadgen(arguments: &[&str]) -> Output {
 
 /// With 44 sockets per ring, 100 clients need three rings.
 #[test]
-fn clients_are_spread_over_rings_and_files_are_kept() {
+fn fleet_runs_on_several_rings_and_writes_a_result_file() {
     let registry = Registry::start(true);
     let out = temp_dir("rings");
     let port = registry.addr.port() - 1_000;

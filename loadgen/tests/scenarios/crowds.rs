@@ -1,5 +1,5 @@
-//! Tests of the scenarios with complete clients and with configs: a correct server, and each fault
-//! that they must detect.
+//! Tests the fleet and config scenarios against a correct server and against each fault that they
+//! must detect.
 
 use crate::load::{fleet_plan, probed_target};
 use crate::registry::{Registry, RegistryFault};
@@ -69,8 +69,7 @@ fn clients_recover_with_correct_lists_after_restart() {
     let plan = reconnect_plan();
     let restarting = registry.clone();
     let restarter = std::thread::spawn(move || {
-        // When all clients are complete and held, the restart happens while no change is in
-        // progress.
+        // Restart only after all clients are complete, while no change is in progress.
         while restarting.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }
@@ -115,8 +114,7 @@ fn server_that_does_not_stop_is_reported() {
     assert!(text.contains("did not stop"), "{text}");
 }
 
-/// The measured process and the server end during the run: there must be a report, whatever its
-/// figures are.
+/// The server and its measured process exit during the run.
 #[test]
 fn server_killed_mid_run_still_produces_report() {
     let registry = Registry::start(true);
@@ -156,7 +154,7 @@ fn config_plan() -> config::Plan {
 }
 
 #[test]
-fn every_listener_has_the_last_content() {
+fn config_run_ends_with_every_listener_up_to_date() {
     let registry = Registry::start(true);
     let report = config::run(&config_plan(), &probed_target(&registry)).unwrap();
     assert!(report.is_success(), "{}", report.text());
@@ -210,7 +208,7 @@ fn stale_contents_are_detected() {
 }
 
 #[test]
-fn one_wrong_byte_is_detected() {
+fn one_wrong_byte_in_a_config_is_detected() {
     let registry = Registry::start(true);
     registry.inject(RegistryFault::WrongContent);
     let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };

@@ -14,7 +14,7 @@ use std::time::Duration;
 const REQUEST_BYTES: usize = 61;
 const RESPONSE_BYTES: usize = 205;
 
-/// The faulty servers first respond correctly to this many requests.
+/// Number of requests that a faulty server handles correctly before its fault.
 const CORRECT_REQUESTS: u64 = 5;
 
 fn plan() -> Plan {

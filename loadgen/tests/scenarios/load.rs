@@ -29,13 +29,13 @@ pub fn plan(request: Request) -> Plan {
     }
 }
 
-/// A target whose measured process is this test.
+/// Returns a target whose CPU and memory probe measures the test process itself.
 pub fn probed_target(registry: &Registry) -> Target {
     Target::new("registry", registry.addr).with_probe(Probe::current_process())
 }
 
-/// Repeats the run until it has results: a machine that is blocked for a whole run is not a
-/// failure.
+/// Runs the plan, retrying if no response was measured, because a busy machine may stall for a
+/// whole run.
 fn run(plan: &Plan, registry: &Registry) -> Report {
     for _ in 0..5 {
         let report = unary::run(plan, &probed_target(registry)).unwrap();
@@ -81,7 +81,7 @@ fn the_open_loop_keeps_its_rate() {
 }
 
 #[test]
-fn in_flight_may_exceed_the_stream_limit() {
+fn run_succeeds_with_more_calls_in_flight_than_the_stream_limit() {
     let registry = Registry::start(true);
     let duration = Duration::from_secs(1);
     run(
@@ -232,7 +232,7 @@ fn server_disconnect_is_reported() {
     });
     let report = unary::run(&plan, &Target::new("gone", registry.addr));
     killer.join().unwrap();
-    // Whether the last client had just completed its setup or not, its loss must be reported.
+    // The loss must be reported whether or not the last client completed its setup.
     match report {
         Ok(report) => assert!(report.text().contains("3 connections lost"), "{}", report.text()),
         Err(error) => assert!(error.to_string().contains("no client could set up"), "{error}"),

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 /// Maximum number of queued messages for the stream of one connection.
 const STREAM_QUEUE_MAX: usize = 4_096;
 
-/// The queue entry that ends the stream with trailers, as grpc-java responds to a half-close.
+/// Sentinel queue entry that ends the stream with trailers, as grpc-java does after a half-close.
 const END: &str = "";
 
 type Outbox = mpsc::Sender<(String, Vec<u8>)>;
@@ -62,9 +62,9 @@ struct State {
     /// Whether an instance stays listed after its connection has ended, until it is superseded.
     retains: bool,
     wrong_types: u64,
-    /// For each service the connections and their instances.
+    /// Instances by service and connection id.
     services: BTreeMap<String, BTreeMap<u64, Vec<Value>>>,
-    /// For each service the connections that subscribe to it.
+    /// Subscribers by service and connection id.
     subscribers: BTreeMap<String, BTreeMap<u64, Outbox>>,
     streams: BTreeMap<u64, Outbox>,
     configs: BTreeMap<String, Config>,
@@ -84,7 +84,7 @@ struct Node {
     accepted: AtomicUsize,
 }
 
-/// A running registry, which ends with the process.
+/// A running mock registry; it runs until the process exits.
 #[derive(Clone)]
 pub struct Registry {
     pub addr: SocketAddr,
@@ -195,7 +195,7 @@ struct ClientConnection {
 impl ClientConnection {
     async fn serve(self, socket: TcpStream) {
         socket.set_nodelay(true).unwrap();
-        // A connection counts as accepted only when it can no longer miss `disconnect_all`.
+        // Register for `disconnect_all` before counting the connection as accepted.
         let mut end = std::pin::pin!(self.node.disconnect.notified());
         self.node.accepted.fetch_add(1, Ordering::SeqCst);
         if let Ok(mut connection) = h2::server::handshake(socket).await {

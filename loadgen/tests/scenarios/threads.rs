@@ -1,4 +1,4 @@
-//! Tests of several threads, on both drivers.
+//! Tests multi-threaded runs on both drivers.
 
 use crate::load::{fleet_plan, plan, wait_for};
 use crate::registry::{Registry, RegistryFault};
@@ -23,7 +23,7 @@ fn values(report: &Report, series: &str) -> u64 {
 }
 
 #[test]
-fn the_threads_share_a_fleet() {
+fn fleet_clients_are_divided_among_threads() {
     let registry = Registry::start(true);
     let report = fleet::run(&fleet_plan(), &target(&registry, Driver::Native)).unwrap();
     assert!(report.is_success(), "{}", report.text());

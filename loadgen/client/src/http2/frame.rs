@@ -49,7 +49,7 @@ pub struct Head {
     pub len: usize,
     pub kind: u8,
     pub flags: u8,
-    /// Without the reserved bit.
+    /// Stream id, without the reserved bit.
     pub stream: u32,
 }
 

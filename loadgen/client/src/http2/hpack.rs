@@ -13,8 +13,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 32;
 /// The initial table size of both sides (RFC 9113, 6.5.2), which is never changed here.
 pub const TABLE_BYTES: usize = 4_096;
 
-/// Maximum number of different fields that connections share. A server usually repeats a few. If it
-/// does not (such as an id in a header), further entries are held per connection.
+/// Maximum distinct fields in the shared pool. Servers usually repeat only a few; entries beyond
+/// the limit (e.g. ids in a header) are stored per connection.
 const POOL_FIELDS_MAX: usize = 4_096;
 
 /// Maximum length of an integer after its prefix, in bytes: enough for 2^28, more than any accepted
@@ -137,7 +137,7 @@ impl Decoder {
         }
     }
 
-    /// Removes the oldest entries until `required_permission` more bytes fit.
+    /// Evicts the oldest entries until `needed` more bytes fit.
     fn evict(&mut self, needed: u32) {
         let mut evicted = 0;
         while self.bytes + needed > self.bytes_max && evicted < self.entries.len() {

@@ -20,8 +20,8 @@ use std::time::Duration;
 /// Service names per page.
 const PAGE_SIZE: usize = 10;
 
-/// Services for the short registrations. They are few, so that they appear and vanish under load.
-/// They have no subscribers.
+/// Number of services for short-lived registrations. Kept low so that they appear and vanish under
+/// load. They have no subscribers.
 const TRANSIENT_SERVICES: usize = 1_000;
 
 /// The kind of call, in the second byte of a tag.
@@ -30,7 +30,7 @@ const LIST: u32 = 1;
 const REGISTER: u32 = 2;
 const DEREGISTER: u32 = 3;
 
-/// The order of the kinds among ten calls.
+/// The repeating sequence of call kinds.
 const ORDER: [u32; 10] =
     [QUERY, QUERY, REGISTER, QUERY, QUERY, LIST, QUERY, REGISTER, QUERY, QUERY];
 
@@ -56,7 +56,7 @@ pub(in crate::scenario) struct MixedCalls {
 }
 
 impl MixedCalls {
-    /// `rate` calls per second, starting with [`MixedCalls::start_measurement`].
+    /// Creates a mix of `rate` calls per second, which begins at [`MixedCalls::start_measurement`].
     pub(in crate::scenario) fn new(rate: usize, run: &str) -> Self {
         Self {
             schedule: Schedule::new(Duration::ZERO, 0, 0),

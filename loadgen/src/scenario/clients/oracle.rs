@@ -64,7 +64,7 @@ const _: () = assert!(matches!(SEQUENCE_KEY.as_bytes(), b"seq"));
 /// faster than the server.
 #[derive(Default)]
 pub(in crate::scenario) struct ListCache {
-    /// Hashes of some bytes of each list below, so that a search reads only a few cache lines.
+    /// A sampled hash of each entry of `recent`, so that a lookup reads only a few cache lines.
     samples: Vec<u64>,
     recent: Vec<(Vec<u8>, usize, Rc<InstanceList>)>,
     next: usize,
@@ -129,7 +129,8 @@ impl InstanceList {
         self.last_ref_time
     }
 
-    /// The numbers that the hosts have in [`feed::instance`]; very large for other addresses.
+    /// Returns each host's instance number as passed to [`feed::instance`]; very large for foreign
+    /// addresses.
     pub(in crate::scenario) fn instances(&self) -> impl Iterator<Item = usize> {
         self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
     }
@@ -154,7 +155,7 @@ struct PendingChange {
     started_ns: u64,
     /// The fingerprint of the list before the change.
     before: u64,
-    /// For each subscriber of the service whether it has received the change.
+    /// One flag per subscriber of the service, set once it has received the change.
     received: Vec<bool>,
     left: usize,
 }
@@ -182,9 +183,9 @@ pub(in crate::scenario) struct ListErrors {
     pub(in crate::scenario) duplicate: u64,
     /// Lists of services to which the client does not subscribe.
     pub(in crate::scenario) unexpected: u64,
-    /// Lists without hosts, to clients that had some.
+    /// Empty lists sent to clients whose previous list had hosts.
     pub(in crate::scenario) emptied: u64,
-    /// Lists with fewer hosts than the service has, to clients that had all.
+    /// Incomplete lists sent to clients whose previous list was complete.
     pub(in crate::scenario) shrunk: u64,
     /// After [`Oracle::expect_complete_lists`]: lists without one of the service's instances, and
     /// other lists that differ from the expected one.
@@ -200,14 +201,14 @@ pub(in crate::scenario) struct Oracle {
     topology: Topology,
     /// The last received list, per client and subscription.
     seen: Vec<SeenList>,
-    /// Whether that list came by push.
+    /// True where the entry in `seen` arrived by push.
     pushed: Vec<bool>,
     /// Per service, the sum of the fingerprints of its registered hosts.
     lists: Vec<u64>,
     sequences: Vec<u32>,
     pending: HashMap<usize, PendingChange>,
-    /// Every client has the correct lists, and only our own changes modify them: any other list is
-    /// stale.
+    /// True while every client has the correct lists and only our own changes modify them, so any
+    /// other list is stale.
     steady: bool,
     /// After [`Oracle::expect_complete_lists`]: the instances that some list has lacked.
     missing: Option<HashSet<usize>>,
@@ -274,7 +275,8 @@ impl Oracle {
         self.steady = steady;
     }
 
-    /// From now on no instance changes or ends, whatever happens to the connections.
+    /// Declares that from now on every list must contain all instances, even if connections are
+    /// lost.
     pub(in crate::scenario) fn expect_complete_lists(&mut self) {
         self.missing = Some(HashSet::new());
     }

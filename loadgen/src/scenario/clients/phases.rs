@@ -11,8 +11,8 @@ use std::time::Duration;
 /// The duration of each phase.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct Phases {
-    /// Clients before memory is measured for the first time: the server has then allocated its
-    /// tables and pools.
+    /// Number of clients to connect before the baseline memory measurement, so that the server has
+    /// allocated its tables and pools.
     pub(in crate::scenario) warmup_clients: usize,
     /// Pause before each measurement.
     pub(in crate::scenario) settle: Duration,

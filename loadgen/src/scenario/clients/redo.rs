@@ -22,7 +22,7 @@ const BACKOFF_STEPS_MAX: u8 = 50;
 /// Higher than otherwise, because the clients of a real fleet do not wait for each other.
 const CONNECTING_MAX: usize = 1_024;
 
-/// The value of `lost_ns` for a client that is not lost.
+/// The value of `lost_ns` for a client that has no outage.
 const NEVER: u64 = u64::MAX;
 
 /// The period of Java's task that registers and subscribes again.
@@ -47,14 +47,14 @@ pub(in crate::scenario) struct Redo {
     /// Period of the task that registers and subscribes again.
     period_ns: u64,
     attempts: Vec<u8>,
-    /// For each client that is not complete again, when it was lost.
+    /// Start of each client's current outage, or `NEVER`.
     lost_ns: Vec<u64>,
-    /// (time, client): connections to open again, and registrations and subscriptions to repeat.
+    /// Min-heaps of (due time, client): reconnects, and redos of registrations and subscriptions.
     reconnects: BinaryHeap<Reverse<(u64, u32)>>,
     redos: BinaryHeap<Reverse<(u64, u32)>>,
-    /// Whether each client waits for the next run of its task.
+    /// Per client: true while it waits for the next run of its redo task.
     awaits_redo: Vec<bool>,
-    /// Whether each client counts as lost in `failover` and has not recovered.
+    /// Per client: true while it is counted as lost in `failover` and has not recovered.
     failing_over: Vec<bool>,
     pending_disconnects: Vec<u32>,
     /// The IP address and gRPC port to which a client was redirected.
@@ -123,8 +123,8 @@ impl Redo {
         self.reconnects.push(Reverse((due_ns, client)));
     }
 
-    /// Handles a completed setup. True when the client was complete before its loss: then the next
-    /// run of its task registers and subscribes again.
+    /// Handles a completed connection setup. If the client was complete before it lost its
+    /// connection, schedules its redo task and returns true.
     pub(super) fn schedule_redo(&mut self, client: u32, now_ns: u64) -> bool {
         self.attempts[client as usize] = 0;
         let redoes = self.lost_ns[client as usize] != NEVER;
@@ -148,7 +148,6 @@ impl Redo {
         }
     }
 
-    /// Whether any client has been lost.
     pub(in crate::scenario) fn has_lost(&self) -> bool {
         self.first_lost_ns.is_some()
     }
@@ -192,8 +191,8 @@ impl Redo {
         let next = |heap: &BinaryHeap<Reverse<(u64, u32)>>| {
             heap.peek().map_or(u64::MAX, |Reverse((due_ns, _))| *due_ns)
         };
-        // Reconnects that wait for the limit of simultaneous setups, not for a time, are tried
-        // again after the next event.
+        // Reconnects that are already due but held back by `CONNECTING_MAX` are retried after the
+        // next event.
         let reconnect_ns = next(&self.reconnects);
         let waits = reconnect_ns <= now_ns;
         next(&self.redos).min(if waits { u64::MAX } else { reconnect_ns })

@@ -34,9 +34,8 @@ impl Topology {
         instance / self.per_service
     }
 
-    /// The index of a client's subscription among all. With one service per client it is the
-    /// client's own service. With more the services belong to other clients, as for a real
-    /// consumer.
+    /// Returns the global index of a client's subscription. A client with one service subscribes to
+    /// its own; a client with several subscribes to other clients' services, like a real consumer.
     fn subscription(&self, client: usize, at: usize) -> usize {
         let shift = if self.per_client == 1 { 0 } else { self.instances() / 2 + self.per_service };
         (self.instance(client, at) + shift) % self.instances()
@@ -87,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn single_subscription_is_to_the_own_service() {
+    fn client_with_one_service_subscribes_to_its_own() {
         let topology = Topology::new(100, 1, 10);
         assert!(
             (0..100).all(|c| topology.subscribed_service(c, 0)

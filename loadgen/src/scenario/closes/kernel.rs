@@ -38,7 +38,7 @@ pub(super) struct ResourceUsage {
 }
 
 impl ResourceUsage {
-    /// The current values for the server that listens on this address.
+    /// Reads the current usage of the server that listens on this address.
     pub fn now(server: SocketAddr, process: Option<&Probe>) -> io::Result<Self> {
         let table = if server.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
         let files = fs::read_to_string("/proc/sys/fs/file-nr")?;
@@ -68,7 +68,7 @@ fn first_number(text: &str) -> u64 {
     text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or_default()
 }
 
-/// From the text of `/proc/net/tcp`: connections whose local port is `port`, by state.
+/// Parses `/proc/net/tcp` and counts the connections with local port `port` by state.
 fn states(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
     let suffix = format!(":{port:04X}");
     let mut states = BTreeMap::new();

@@ -18,7 +18,7 @@ const RECENT_MAX: usize = 8;
 pub(super) struct Contents {
     bytes: usize,
     md5: Md5,
-    /// The last created contents, since all listeners of a config query the same one.
+    /// Cache of recently generated contents; all listeners of a config query the same one.
     recent: RefCell<VecDeque<CachedContent>>,
 }
 

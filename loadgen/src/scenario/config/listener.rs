@@ -80,7 +80,7 @@ impl Listeners {
         }
     }
 
-    /// The config of a client's listener `at`.
+    /// Returns the config that a client's `at`-th listener watches.
     pub(super) fn config(&self, client: usize, at: usize) -> usize {
         (client * self.per_client + at) % self.configs
     }
@@ -153,7 +153,7 @@ impl Listeners {
         (listener.listen(), delivery)
     }
 
-    /// Handles the response to a listen request: whether there is a newer content.
+    /// Handles the response to a listen request. `differs` means that the server has newer content.
     pub(super) fn on_listen_response(&mut self, client: usize, at: usize, differs: bool) -> Step {
         let listener = &mut self.listeners[client * self.per_client + at];
         if differs {

@@ -20,7 +20,7 @@ use std::time::Duration;
 /// How long a broadcast may make no progress before the run continues without it.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// No change received yet.
+/// Value of `seen` for a subscriber that has not received any change.
 const NO_CHANGE: u64 = u64::MAX;
 
 /// The current change, shared by all threads.
@@ -29,7 +29,7 @@ pub(super) struct Broadcast {
     subscribers: usize,
     sequence: AtomicU64,
     started_ns: AtomicU64,
-    /// Subscribers that have not received it yet.
+    /// Number of subscribers that have not received the change yet.
     remaining: AtomicUsize,
 }
 
@@ -148,8 +148,8 @@ impl Subscribers {
         if std::mem::replace(seen, sequence) == sequence || sequence != self.current_sequence() {
             return false;
         }
-        // Compute it before decrementing the count: at zero the publisher may start the next
-        // change.
+        // Compute the latency before decrementing `remaining`: at zero the publisher may start the
+        // next change.
         let latency_ns = self.latency_ns(now_ns);
         let counted = self.broadcast.remaining.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
         let Ok(waiting) = counted else { return false };

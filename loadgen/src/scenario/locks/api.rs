@@ -8,7 +8,7 @@ use prost::Message;
 use std::io;
 use std::rc::Rc;
 
-/// Longer than a run, so that neither server needs renewals.
+/// Lease duration: longer than a run, so that no renewals are needed.
 const LEASE_S: u32 = 1_800;
 
 #[derive(Message)]
@@ -48,7 +48,7 @@ pub(super) struct Session {
     connection: Rc<Connection>,
     name: String,
     owner: String,
-    /// `None` for nacre.
+    /// The etcd lease id; `None` when the server is nacre.
     etcd_lease: Option<i64>,
 }
 

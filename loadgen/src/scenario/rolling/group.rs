@@ -40,7 +40,7 @@ pub(super) struct EventHandler<R> {
     pub(super) receiver: R,
     checker: ResponseChecker,
     keepalive_checker: ResponseChecker,
-    /// Whether each client's request is in progress.
+    /// Per client: true while its request is in flight.
     calling: Vec<bool>,
     in_flight: usize,
     failed: u64,
@@ -48,7 +48,8 @@ pub(super) struct EventHandler<R> {
 }
 
 impl<R: Receiver> Group<R> {
-    /// Clients that each make one request, whose response has this type.
+    /// Creates a group whose clients each make one request, expecting a response of type
+    /// `response`.
     pub(super) fn new(
         plan: &Plan,
         clients: usize,

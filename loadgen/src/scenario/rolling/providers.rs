@@ -11,7 +11,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-/// Providers do not subscribe.
+/// No-op receiver, because providers do not subscribe.
 struct Providers;
 
 impl Receiver for Providers {

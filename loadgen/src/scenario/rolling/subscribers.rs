@@ -24,7 +24,7 @@ enum Contents {
     Mixed,
     /// Exactly the new instances.
     New,
-    /// Neither an instance nor its replacement.
+    /// Some old instance and its replacement are both missing.
     Gap,
     /// A duplicate or unknown instance, or no list at all.
     Invalid,
@@ -45,7 +45,8 @@ impl Contents {
     }
 }
 
-/// For each old and new instance whether it is listed; `None` if one is unknown or listed twice.
+/// Returns one flag per old and new instance, set if it is listed; `None` if the list has an
+/// unknown or duplicate instance.
 fn listed(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     let mut listed = vec![false; 2 * instances];
     for instance in list.instances() {
@@ -59,14 +60,15 @@ fn listed(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
 struct Subscriber {
     contents: Contents,
     revision: i64,
-    /// Since when its lists have had these contents.
+    /// Time of the last change of `contents`.
     since_ns: u64,
-    /// For each instance whether any of its lists has had it.
+    /// Per instance: true once it has appeared in any of this subscriber's lists.
     seen: Vec<bool>,
 }
 
 impl Subscriber {
-    /// Records a list. Returns whether it lacks an instance from `retired` on that was seen before.
+    /// Records a list. Returns true if it lacks a previously seen instance that is still live
+    /// (index `retired` or above).
     fn loses_live_instance(&mut self, listed: &[bool], retired: usize) -> bool {
         let mut is_lost = false;
         for (seen, is_listed) in self.seen[retired..].iter_mut().zip(&listed[retired..]) {
@@ -86,7 +88,8 @@ struct Subscribers<'a> {
     lists: u64,
     /// Lists that have lost a live instance; on one node, also those with a gap.
     incomplete: u64,
-    /// In a cluster: other lists of the deployment with neither an instance nor its replacement.
+    /// Cluster only: lists that lack both an instance and its replacement because replication
+    /// reordered them.
     reordered: u64,
     invalid: u64,
     out_of_order: u64,
@@ -119,7 +122,7 @@ impl Receiver for Subscribers<'_> {
             return;
         };
         let subscriber = &mut self.all[client as usize];
-        // An SDK ignores such a list.
+        // SDKs ignore a list with an older revision.
         if list.revision() < subscriber.revision {
             self.out_of_order += 1;
             return;
@@ -139,7 +142,7 @@ impl Receiver for Subscribers<'_> {
     }
 }
 
-/// The number of connected subscribers whose last list has other contents.
+/// Counts the connected subscribers whose last list does not match `contents`.
 fn count_mismatched(group: &Group<Subscribers<'_>>, contents: Contents) -> usize {
     let all = group.events.receiver.all.iter().zip(0..);
     all.filter(|(it, client)| it.contents != contents && group.drive.is_ready(*client)).count()
@@ -256,7 +259,8 @@ mod tests {
     #[test]
     fn losing_live_instance_fails_on_node_and_cluster() {
         for is_cluster in [false, true] {
-            // An old instance with and without its replacement, and a new one.
+            // The lost instance is an old one with its replacement listed, an old one without, and
+            // a new one.
             assert_eq!(check(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));
             assert_eq!(check(is_cluster, &[(0, &[0, 1]), (1, &[2])]), (1, 0));
             assert_eq!(check(is_cluster, &[(1, &[1, 2]), (1, &[1]), (2, &[3])]), (2, 0));

@@ -44,7 +44,7 @@ struct State {
     checker: ResponseChecker,
     started: u64,
     finished: u64,
-    /// Valid responses.
+    /// Number of valid responses.
     succeeded: u64,
     failed: u64,
     first_failure: Option<String>,
@@ -207,7 +207,7 @@ impl Load {
         }
     }
 
-    /// Starts `tasks` tasks, each of which makes sequential calls while `record_count` holds. A
+    /// Starts `tasks` tasks, each of which makes sequential calls while `continues` returns true. A
     /// task ends at its first failed call.
     fn start_closed_loop(
         self: &Rc<Self>,

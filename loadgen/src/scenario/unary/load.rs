@@ -32,7 +32,6 @@ impl Schedule {
     }
 }
 
-/// Maintains the configured load.
 pub(super) struct Pacer<'a> {
     plan: &'a Plan,
     schedule: Option<Schedule>,
@@ -41,7 +40,7 @@ pub(super) struct Pacer<'a> {
 }
 
 impl<'a> Pacer<'a> {
-    /// The plan's load; its schedule begins now.
+    /// Creates a pacer whose schedule begins at `now_ns`.
     pub(super) fn new(plan: &'a Plan, now_ns: u64) -> Self {
         let schedule = plan.rate.map(|rate| Schedule { from_ns: now_ns, rate, started: 0 });
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
@@ -118,7 +117,7 @@ pub(super) struct Load {
     acks_missed: u64,
     /// Latencies in this time span are recorded.
     pub(super) window: (u64, u64),
-    /// Valid responses since it was last set to zero.
+    /// Valid responses since the counter was last reset.
     pub(super) succeeded: u64,
     pub(super) latency: Series,
 }
@@ -144,7 +143,7 @@ impl Load {
         }
     }
 
-    /// Whether every message of the feed was sent once. From then on no further call starts.
+    /// Returns true once every message of the feed has been sent, and then stops further calls.
     pub(super) fn all_sent(&mut self) -> bool {
         let covered = self.feed.all_sent(self.started);
         if covered {
