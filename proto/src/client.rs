@@ -39,7 +39,7 @@ pub fn body(payload: &Payload) -> &[u8] {
     payload.body.as_ref().map_or(&[], |any| &any.value)
 }
 
-/// A map of text to text, such as `metadata` and `labels`.
+/// A string map, such as `metadata` and `labels`.
 pub type Map = BTreeMap<String, String>;
 
 /// One instance, sent or received.
@@ -58,7 +58,7 @@ pub struct Instance {
     pub cluster_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
-    /// Go sends null for none.
+    /// The Go SDK sends null when there is no metadata.
     pub metadata: Option<Map>,
     /// Derived from `metadata`, in milliseconds; 5000 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -108,7 +108,7 @@ impl Default for Instance {
 pub struct ServiceInfo {
     pub name: String,
     pub group_name: String,
-    /// As the client requested them; absent in pushes and subscribe responses when the client sent
+    /// The clusters that the client requested; absent in pushes and subscribe responses if it sent
     /// none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clusters: Option<String>,
@@ -159,7 +159,7 @@ pub struct ListenContext {
 pub struct ChangedConfig {
     pub group: String,
     pub data_id: String,
-    /// As the client sent it.
+    /// The tenant exactly as the client sent it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }

@@ -34,11 +34,11 @@ macro_rules! codes {
 }
 
 impl Code {
-    /// In the response to a config query: the config does not exist. The same number as
-    /// [`Code::InvalidServerStatus`]; SDKs distinguish the two by the response's type.
+    /// Config query result: the config does not exist. Shares its number with
+    /// [`Code::InvalidServerStatus`]; SDKs distinguish the two by the response type.
     pub const CONFIG_NOT_FOUND: Code = Code::InvalidServerStatus;
 
-    /// In the response to a config query: the config is being changed. The same number as
+    /// Config query result: the config is being changed. Shares its number with
     /// [`Code::InvalidParam`].
     pub const CONFIG_QUERY_CONFLICT: Code = Code::InvalidParam;
 
@@ -76,7 +76,7 @@ codes! {
     /// HTTP only: this write belongs to another node.
     WriteRedirect = 307, "";
     InvalidParam = 400, "";
-    /// Not permitted. The client logs in again.
+    /// Permission denied. The client logs in again.
     NoRight = 403, "";
     /// The named object does not exist (MCP servers).
     NotFound = 404, "";

@@ -81,7 +81,7 @@ impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(context) => Ok(Some(context)),
-            // Java accepts it and fails at its first use.
+            // Java accepts a null element but fails when it first uses it.
             None => Err(scan.error("expected a listen context, found null")),
         })
     }

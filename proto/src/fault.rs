@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Why a body does not match its type name. Displays as one sentence.
+/// The error for a JSON body that does not match its declared type. Displays as one sentence.
 ///
 /// Boxed, so that results on the hot path fit in registers. Only errors allocate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub struct ParseError(Box<ErrorDetail>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ErrorDetail {
-    /// A clause without a full stop.
+    /// Description of the error, without a trailing period.
     reason: &'static str,
     /// The member being parsed, as spelled on the wire; `None` outside of any known member.
     member: Option<&'static str>,
@@ -30,12 +30,10 @@ impl ParseError {
         self
     }
 
-    /// The reason without the position.
     pub fn reason(&self) -> &'static str {
         self.0.reason
     }
 
-    /// The member being parsed, as spelled on the wire.
     pub fn member(&self) -> Option<&'static str> {
         self.0.member
     }

@@ -30,7 +30,7 @@ pub(crate) fn parse<'a, F: Form<'a>>(body: &'a [u8]) -> Result<Option<F>, ParseE
     read(&mut scan)
 }
 
-/// Implements [`Form`] for a struct: the wire name of each member, then its field.
+/// Implements [`Form`] for a struct from a list of `"wireName" => field` pairs.
 macro_rules! form {
     ($form:ident { $($wire:literal => $field:ident),* $(,)? }) => {
         impl<'a> $crate::form::Form<'a> for $form<'a> {

@@ -126,9 +126,9 @@ const DIGIT_PAIRS: [[u8; 2]; 100] = {
 /// Appends a double as Java's `Double.toString` formats it: `1.0`, `0.5`, `1.0E10`, with the fewest
 /// digits that round-trip. Non-finite values are quoted, as Jackson does: `"NaN"`, `"Infinity"`.
 pub fn write_f64(out: &mut Vec<u8>, value: f64) {
-    /// From here on Java writes an exponent.
+    /// Java uses scientific notation for magnitudes of at least this value.
     const PLAIN_MAX: f64 = 1e7;
-    /// Below this Java writes an exponent.
+    /// Java uses scientific notation for magnitudes below this value.
     const PLAIN_MIN: f64 = 1e-3;
     if !value.is_finite() {
         let text = if value.is_nan() {
@@ -160,7 +160,7 @@ fn write_scientific(out: &mut Vec<u8>, magnitude: f64) {
     let exponent = start + out[start..].iter().position(|byte| *byte == b'e').unwrap_or(0);
     out[exponent] = b'E';
     if exponent == start + 1 {
-        // Java never writes `1E10`.
+        // Java writes `1.0E10`, never `1E10`.
         out.splice(exponent..exponent, *b".0");
     }
 }
@@ -175,8 +175,8 @@ fn write_formatted(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
 pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
     const ONES: u64 = 0x0101_0101_0101_0101;
     const HIGHS: u64 = 0x8080_8080_8080_8080;
-    // Only the lowest mark is exact: it is at the first byte below `limit`. Marks above it may be
-    // carries.
+    // Sets the high bit of each byte below `limit`. Only the lowest set bit is reliable; higher
+    // ones may come from borrows.
     let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & HIGHS;
     while let Some(Ok(eight)) = bytes.get(at..at + 8).map(<[u8; 8]>::try_from) {
         let word = u64::from_le_bytes(eight);

@@ -27,7 +27,7 @@ pub struct LockInstance<'a> {
     /// The duration of the lease.
     pub lease_ms: Long,
     pub wait_ms: Long,
-    /// The caller has been queued by an earlier request.
+    /// True if an earlier request has already queued the caller.
     pub is_retry: bool,
 }
 

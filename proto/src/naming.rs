@@ -6,20 +6,19 @@ use crate::scan::Scanner;
 use crate::text::{Pairs, Text};
 use crate::value::{Value, read_list};
 
-/// One instance as a client describes it. Absent members hold Jackson's initial values.
+/// An instance as sent by a client. Absent fields get the same defaults as in Nacos.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Instance<'a> {
-    /// When blank, the server generates one.
+    /// The server generates an id if this is blank.
     pub instance_id: Option<Text<'a>>,
     /// Address as text; may be a host name.
     pub ip: Option<Text<'a>>,
-    /// Checked later (0..=65535).
+    /// Not range-checked here; validation later requires 0..=65535.
     pub port: i64,
     /// Share of traffic; 1.0 when absent.
     pub weight: f64,
-    /// As reported by the client.
     pub healthy: bool,
-    /// Whether it receives traffic.
+    /// Disabled instances receive no traffic.
     pub enabled: bool,
     /// Ignored on gRPC.
     pub ephemeral: bool,
@@ -27,7 +26,7 @@ pub struct Instance<'a> {
     pub cluster_name: Option<Text<'a>>,
     /// Grouped or plain name, as the client sends it.
     pub service_name: Option<Text<'a>>,
-    /// In the client's order.
+    /// Entries keep the order in which the client sent them.
     pub metadata: Pairs<'a>,
 }
 
@@ -71,13 +70,13 @@ impl<'a> Value<'a> for Option<Vec<Instance<'a>>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(instance) => Ok(Some(instance)),
-            // Java accepts it and fails at its first use.
+            // Java accepts a null element but fails when it first uses it.
             None => Err(scan.error("expected an instance, found null")),
         })
     }
 }
 
-/// `InstanceRequest` and `PersistentInstanceRequest`.
+/// The body of an `InstanceRequest` or a `PersistentInstanceRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InstanceRequest<'a> {
     pub namespace: Option<Text<'a>>,
@@ -123,7 +122,7 @@ pub struct ServiceQueryRequest<'a> {
     /// Comma-separated clusters.
     pub cluster: Option<Text<'a>>,
     pub healthy_only: bool,
-    /// Checked, but not used on gRPC.
+    /// Validated, but unused on gRPC.
     pub udp_port: i64,
 }
 
@@ -175,7 +174,7 @@ form!(ServiceListRequest {
     "selector" => selector,
 });
 
-/// `NamingFuzzyWatchRequest`.
+/// The body of a `NamingFuzzyWatchRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct FuzzyWatchRequest<'a> {
     pub namespace: Option<Text<'a>>,

@@ -7,12 +7,11 @@ use crate::scan::Scanner;
 use crate::text::{Pairs, Text};
 use crate::value::Value;
 
-/// The `heartbeat` parameter of `PUT /v1/ns/instance/beat`. Absent members hold Nacos' initial
-/// values.
+/// The `beat` parameter of `PUT /v1/ns/instance/beat`. Absent fields get Nacos' defaults.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Beat<'a> {
     pub ip: Option<Text<'a>>,
-    /// Checked later (0..=65535).
+    /// Not range-checked here; validation later requires 0..=65535.
     pub port: i64,
     /// When `None` or blank, the `clusterName` parameter applies.
     pub cluster: Option<Text<'a>>,
@@ -70,7 +69,7 @@ pub struct HealthChecker<'a> {
     /// `k:v|k:v`.
     pub headers: Option<Text<'a>>,
     pub expected_response_code: i64,
-    /// Only for `MYSQL`, like the next two.
+    /// `user`, `password` and `command` apply only to `MYSQL` checks.
     pub user: Option<Text<'a>>,
     pub password: Option<Text<'a>>,
     pub command: Option<Text<'a>>,
@@ -132,7 +131,7 @@ pub fn metadata(text: &str) -> Option<Pairs<'_>> {
     })
 }
 
-/// A JSON object of text and nothing after it. `None` for anything else.
+/// Parses a JSON object with string values and no trailing input. `None` for anything else.
 pub fn json_object(text: &str) -> Option<Pairs<'_>> {
     let mut scan = Scanner::new(text.as_bytes()).ok()?;
     if scan.is_done() || scan.peek().ok()? != b'{' {
@@ -179,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_is_json_or_a_list() {
+    fn metadata_parses_from_json_or_key_value_list() {
         type Expected = Option<&'static [(&'static str, &'static str)]>;
         let table: &[(&str, Expected)] = &[
             ("", Some(&[])),
@@ -206,7 +205,7 @@ mod tests {
         }
     }
 
-    /// As recorded from Java 1.4.8, the Python SDKs and use-nacos.
+    /// The inputs were recorded from Java 1.4.8, the Python SDKs and use-nacos.
     #[test]
     fn parses_heartbeats_of_real_clients() {
         let java = r#"{"port":8080,"ip":"192.0.2.11","weight":1.0,"serviceName":"G@@s",

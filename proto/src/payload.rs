@@ -11,7 +11,7 @@
 use crate::fields::Fields;
 use std::fmt;
 
-/// `Payload` by prost: owned, for clients.
+/// The owned prost version of `Payload`, for clients.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {
     #[prost(message, optional, tag = "2")]
@@ -20,10 +20,9 @@ pub struct Payload {
     pub body: Option<Any>,
 }
 
-/// `Metadata` by prost.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Metadata {
-    /// Simple class name of what the body holds. `type` on the wire.
+    /// Simple Java class name of the body; `type` on the wire.
     #[prost(string, tag = "3")]
     pub kind: String,
     /// The sender's own address; often empty.
@@ -43,8 +42,8 @@ pub struct Any {
     pub value: Vec<u8>,
 }
 
-/// Headers per payload. Real clients send at most ten. A payload with more is rejected, so that
-/// looking up a header stays a short linear search.
+/// Maximum headers per payload, so that a header lookup stays a short linear search. Real clients
+/// send at most ten.
 pub const HEADERS_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -263,7 +262,7 @@ const TYPE: u8 = 3 << 3 | 2;
 const CLIENT_IP: u8 = 8 << 3 | 2;
 const VALUE: u8 = 2 << 3 | 2;
 
-/// proto3 does not write an empty scalar.
+/// Encoded size of a string field; zero if empty, because proto3 omits empty scalars.
 fn text_len(text: &str) -> usize {
     if text.is_empty() { 0 } else { 1 + varint_len(text.len()) + text.len() }
 }
@@ -277,7 +276,7 @@ fn any_len(body_len: usize) -> usize {
 }
 
 fn varint_len(value: usize) -> usize {
-    // Seven bits a byte; 0 takes one.
+    // Seven bits per byte; zero takes one byte.
     (usize::BITS - (value | 1).leading_zeros()).div_ceil(7) as usize
 }
 
@@ -317,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_ignore_case_and_the_last_wins() {
+    fn header_lookup_ignores_case_and_returns_the_last_match() {
         let entries = [entry("app", "a"), entry("Tag", "t"), entry("APP", "b"), field(7, b"")];
         let bytes = [field(2, &entries.concat()), field(2, &entry("tag", "u"))].concat();
         let view = PayloadView::decode(&bytes).unwrap();

@@ -108,7 +108,7 @@ fn is_blank(character: char) -> bool {
     matches!(character, ' ' | '\t' | '\x0C')
 }
 
-/// Whether the line ends with an odd number of backslashes. An even number is escaped backslashes.
+/// Returns true if the line ends with an odd number of backslashes; pairs are escaped backslashes.
 fn ends_in_continuation(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_unicode_names_the_line() {
+    fn malformed_unicode_escape_error_has_the_line_number() {
         for bad in ["\\u12", "\\u12G4", "\\u", "\\u+123", "\\u你好吗啊"] {
             let text = format!("a=1\n\nb={bad}");
             assert_eq!(

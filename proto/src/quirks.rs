@@ -13,8 +13,8 @@ pub struct Quirks {
 const RUST_ACCEPTS_ALL_IPS: [u32; 3] = [0, 5, 2];
 
 impl Quirks {
-    /// From the `clientVersion` of a connection setup, or the user agent of an HTTP request.
-    /// Unknown clients need no workaround.
+    /// Derives the workarounds from the `clientVersion` of a connection setup or from an HTTP user
+    /// agent. Unknown clients need none.
     pub fn new(client_version: &str) -> Self {
         let (sdk, version) = client_version.split_once(':').unwrap_or((client_version, ""));
         let is_old_rust = sdk == "Nacos-Rust-Client"
@@ -33,9 +33,9 @@ fn parse_version(text: &str) -> Option<[u32; 3]> {
     Some([next()?, next()?, next()?])
 }
 
-/// Whether the sender of an HTTP request may be a Nacos SDK. Nacos never compresses a response, so
-/// SDKs can advertise gzip without decoding it. They copy the Java SDK's `Accept-Encoding`, which
-/// names the obsolete `sdch`; the C++ SDK sends `Client-Version` and no user agent.
+/// Returns true if an HTTP request may come from a Nacos SDK, which may advertise gzip without
+/// decoding it because Nacos never compresses. SDKs copy the Java SDK's `Accept-Encoding` with the
+/// obsolete `sdch`; the C++ SDK sends `Client-Version` and no user agent.
 pub fn may_lack_gzip(user_agent: &str, has_client_version: bool, accept_encoding: &str) -> bool {
     has_client_version || is_sdk(user_agent) || accept_encoding.contains("sdch")
 }

@@ -17,7 +17,7 @@ use crate::value::LIST_ITEMS_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Module {
-    /// Connections, locks, and what no module handles: served in every function mode.
+    /// Connection, lock and unhandled requests; served in every function mode.
     Internal,
     Naming,
     Config,
@@ -41,17 +41,17 @@ macro_rules! requests {
             Ai,
             /// Handled before any other check; its body is never parsed.
             ServerCheck,
-            /// Valid only as the first message of the stream; 302 when unary.
+            /// Valid only as the first message of the stream; error 302 as a unary call.
             ConnectionSetup,
-            /// Only cluster members may send it: 502 on the client port (row 0).
+            /// Only cluster members may send this request; error 502 on the client port.
             ClusterOnly,
-            /// Any response type: acknowledges a push when it comes on the stream, 302 when unary.
+            /// Any response type. Acknowledges a push on the stream; error 302 as a unary call.
             Response,
             /// Known to Nacos but without a handler here: legacy requests (`PushAckRequest`), and
             /// types that only servers send (`SetupAckRequest`, pushes). 302 when unary, dropped on
             /// the stream.
             NoHandler,
-            /// Unknown or missing name: 302 when unary, dropped on the stream.
+            /// Unknown or missing type name: error 302 as a unary call, dropped on the stream.
             Unknown,
         }
 
@@ -128,8 +128,7 @@ macro_rules! requests {
                 }
             }
 
-            /// Nacos' name of the point at which the rate of these requests is limited, if it has
-            /// one.
+            /// Nacos' name for the rate limit point of these requests; empty if there is none.
             pub const fn limit_point(self) -> &'static str {
                 match self {
                     Kind::HealthCheck => "HealthCheck",
@@ -138,8 +137,8 @@ macro_rules! requests {
                 }
             }
 
-            /// Members of a failed response besides those that all have, as JSON: those of Java's
-            /// primitive types, which SDKs read.
+            /// Extra JSON fields of a failed response: those with Java primitive types, which SDKs
+            /// always read.
             pub const fn failure_members(self) -> &'static str {
                 match self {
                     $(Kind::$variant => $kept,)*
@@ -157,9 +156,9 @@ macro_rules! requests {
         }
 
         impl<'a> Request<'a> {
-            /// Parses the body of a request that has a handler. `Ok(None)` is JSON `null` (row 6).
-            /// The error's text becomes the response of row 5. Kinds without a handler are an error
-            /// too: rows 0 to 3 are checked before any parsing.
+            /// Parses the body of a request that has a handler. Returns `Ok(None)` for JSON `null`.
+            /// An error's text is sent to the client. Kinds without a handler are an error too;
+            /// callers reject them before parsing.
             pub fn parse(kind: Kind, body: &'a [u8]) -> Result<Option<Request<'a>>, ParseError> {
                 fn one<'a, F: Form<'a>>(
                     body: &'a [u8],
@@ -251,16 +250,17 @@ pub fn element_bytes_max(text: &[u8]) -> usize {
 impl Kind {
     /// An upper bound of the memory that [`Request::parse`] allocates for a body.
     pub fn parsed_bytes_max(self, body: &[u8]) -> usize {
-        /// One map of the largest size.
+        /// Memory of one map with the maximum number of entries.
         const FLAT_BYTES_MAX: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
         let elements = element_bytes_max(body);
-        // The commas of a publish are mostly in its content.
+        // Cap the estimate for a publish: most of its commas are in the content, not between
+        // elements.
         body.len()
             + if self == Kind::ConfigPublish { elements.min(FLAT_BYTES_MAX) } else { elements }
     }
 }
 
-/// The type name of a response that belongs to no handler.
+/// The type name of an error response that is not specific to a request type.
 pub const ERROR_RESPONSE: &str = "ErrorResponse";
 
 /// Type names that are rarely sent (`grpc-protocol.md` 11.1 to 11.5).
@@ -394,7 +394,6 @@ mod tests {
         }
     }
 
-    /// Every kind of request rejects bodies that are not an object.
     #[test]
     fn rejects_non_object_bodies() {
         for kind in Kind::ALL {
@@ -422,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn absent_members_keep_javas_initial_values() {
+    fn absent_fields_get_java_defaults() {
         let body = br#"{"instance":{}}"#;
         let Ok(Some(Request::Instance(request))) = Request::parse(Kind::Instance, body) else {
             panic!("not read")
@@ -434,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn explicit_nulls_replace_initial_values() {
+    fn explicit_nulls_override_defaults() {
         let body = br#"{"namespace":null,"instance":{"port":null,"weight":null,"healthy":null,
             "enabled":null,"ephemeral":null,"metadata":null,"ip":null,"clusterName":null}}"#;
         let Ok(Some(Request::Instance(request))) = Request::parse(Kind::Instance, body) else {
@@ -460,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_member() {
+    fn parse_errors_name_the_json_field() {
         for (kind, body, text) in [
             (
                 Kind::Instance,

@@ -23,7 +23,7 @@ pub const NUMBER_BYTES_MAX: usize = 1_000;
 pub(crate) enum Scalar<'a> {
     Null,
     Bool(bool),
-    /// As spelled; valid by JSON's grammar for numbers.
+    /// The number's original text, already validated against the JSON grammar.
     Number(&'a str),
     Text(Cow<'a, str>),
 }
@@ -269,7 +269,7 @@ fn skip_digits(bytes: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// For each open level whether it is an object: one bit each.
+/// A bit stack with one bit per open nesting level: set for an object, clear for an array.
 #[derive(Default)]
 struct Nesting {
     depth: u32,
@@ -277,7 +277,7 @@ struct Nesting {
 }
 
 impl Nesting {
-    /// False when the maximum depth is reached.
+    /// Opens a nesting level. Returns false if the maximum depth is reached.
     fn open(&mut self, in_object: bool) -> bool {
         if self.depth == NESTING_MAX {
             return false;
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_bounded() {
+    fn overlong_numbers_are_rejected() {
         assert_eq!(error_of(&"1".repeat(NUMBER_BYTES_MAX)), None);
         let error = Some(("a number has too many digits", 0));
         assert_eq!(error_of(&"1".repeat(NUMBER_BYTES_MAX + 1)), error);

@@ -6,15 +6,15 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::Deref;
 
-/// Text of a request. Borrows from the received bytes unless it had escapes.
+/// A string in a request. Borrows from the received bytes unless it had escapes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Text<'a>(pub Cow<'a, str>);
 
-/// A JSON object of text to text, each key once, in the client's order.
+/// A JSON object with string values and unique keys, in the client's order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Pairs<'a>(pub Vec<(Text<'a>, Text<'a>)>);
 
-/// A JSON object of text to boolean, each key once, in the client's order.
+/// A JSON object with boolean values and unique keys, in the client's order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Flags<'a>(pub Vec<(Text<'a>, bool)>);
 
@@ -86,7 +86,6 @@ impl<'a> Pairs<'a> {
         self.0.is_empty()
     }
 
-    /// A copy that borrows nothing.
     pub fn into_owned(self) -> Pairs<'static> {
         let owned = |text: Text<'a>| Text(Cow::Owned(text.0.into_owned()));
         Pairs(self.0.into_iter().map(|(key, value)| (owned(key), owned(value))).collect())

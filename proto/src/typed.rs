@@ -10,16 +10,16 @@ pub use crate::generated::nacre::naming::v1 as naming;
 
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// A `BatchWriteConfigsRequest` whose writes are only counted. A write has two bytes on the wire at
-/// least, but some 200 in memory.
+/// Decodes a `BatchWriteConfigsRequest` only to count its writes. A write can be two bytes on the
+/// wire but takes about 200 in memory.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WriteCount {
     #[prost(message, repeated, tag = "1")]
     pub writes: Vec<()>,
 }
 
-/// Appends what precedes the value of a string or message field, for a value of `bytes` bytes that
-/// is encoded separately.
+/// Appends the tag and length of a string or message field whose value of `bytes` bytes is encoded
+/// separately.
 pub fn put_field_prefix(field: u32, bytes: usize, out: &mut Vec<u8>) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(bytes as u64, out);

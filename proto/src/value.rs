@@ -10,7 +10,7 @@
 //! | `Pairs`, `Flags`   | values by the rules above; `null` values are left out      | empty  |
 //! | objects, lists     | nothing                                                    | `None` |
 //!
-//! Of a repeated member the last wins. Unknown members are skipped.
+//! If a member is repeated, the last one wins. Unknown members are skipped.
 
 use crate::fault::ParseError;
 use crate::scan::{Scalar, Scanner};
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_skip_nulls_and_are_bounded() {
+    fn lists_skip_nulls_and_reject_too_many_items() {
         let list = |list: &[&'static str]| {
             Some(Some(list.iter().map(|text| Text::from(*text)).collect::<Vec<_>>()))
         };

@@ -10,7 +10,7 @@ pub use crate::generated::external::discovery;
 use prost::Message;
 
 impl Any {
-    /// `name` is the full name of the message's type.
+    /// Wraps `message` in an `Any`. `name` is the full name of its type.
     pub fn pack(name: &str, message: &impl Message) -> Self {
         let type_url = format!("type.googleapis.com/{name}");
         Self { type_url, value: message.encode_to_vec().into() }

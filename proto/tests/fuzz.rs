@@ -10,13 +10,13 @@ use serde::de::{Deserialize, IgnoredAny};
 use serde_json::Value;
 
 #[test]
-fn fuzz_payload() {
+fn fuzzed_payloads_decode_like_prost() {
     let corpus = samples::payloads().into_iter().map(|(_, _, bytes)| bytes).collect();
     fuzz(corpus, &["\u{12}", "\u{1a}", "\u{3a}", "\u{0}", "\u{13}", "\u{14}"], payload);
 }
 
 #[test]
-fn fuzz_forms() {
+fn fuzzed_json_bodies_parse_like_serde_json() {
     let deep = "[".repeat(1_200);
     let tokens = [
         "null",

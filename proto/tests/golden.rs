@@ -18,8 +18,7 @@ fn recorded_requests_match_their_json() {
     let mut seen = 0;
     for sample in samples::requests() {
         let body = sample.body.get().as_bytes();
-        // Parsed as the request for ephemeral instances, which has the same members; there is no
-        // handler for the persistent one.
+        // Parse persistent instance requests as ephemeral ones, which have the same fields.
         let twin = sample.kind.replace("PersistentInstance", "Instance");
         match Kind::of(&twin) {
             Kind::ConnectionSetup => {
@@ -74,7 +73,7 @@ fn sample(source: &str, kind: &str, containing: &str) -> Sample {
 }
 
 #[test]
-fn a_go_deregistration_keeps_its_explicit_zeroes_and_nulls() {
+fn go_deregistration_keeps_explicit_zeroes_and_nulls() {
     let sample = sample("go-nacos-sdk-2.3.2", "InstanceRequest", "deregisterInstance");
     let request = Request::parse(Kind::Instance, sample.body.get().as_bytes()).unwrap().unwrap();
     let Request::Instance(request) = request else { panic!("{request:?}") };

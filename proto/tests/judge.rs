@@ -265,7 +265,8 @@ fn double(parsed: f64, tree: &Value, initial: f64) {
     }
 }
 
-/// Without its feature `float_roundtrip` serde_json may read a double one step off.
+/// Compares doubles approximately: without its `float_roundtrip` feature serde_json may be off by
+/// one ULP.
 fn assert_close(parsed: f64, expected: f64) {
     let near = (parsed - expected).abs() <= expected.abs() * 1e-15;
     assert!(

@@ -52,7 +52,7 @@ proptest! {
         prop_assert_eq!((metadata.kind, metadata.client_ip), (kind, ip));
     }
 
-    /// Whatever prost accepts is accepted here and has the same values.
+    /// Also checks that any input that prost accepts decodes to the same values here.
     #[test]
     fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..200)) {
         let _ = PayloadView::decode(&bytes);
@@ -161,7 +161,6 @@ proptest! {
         }
     }
 
-    /// The server's parser reads what the client's structs write.
     #[test]
     fn server_parses_client_struct_requests(
         name in any::<String>(),
@@ -214,7 +213,7 @@ fn recorded_messages_round_trip_through_envelope() {
 }
 
 #[test]
-fn headers_are_bounded() {
+fn payload_with_too_many_headers_is_rejected() {
     let with = |count: usize| {
         let headers = (0..count).map(|index| (index.to_string(), String::new())).collect();
         let metadata = Metadata { headers, ..Default::default() };

@@ -1,5 +1,5 @@
-//! Requests that servers send on the stream. All but [`SetupAckRequest`] expect a response with
-//! their `requestId`.
+//! Requests that servers send on the stream. All but [`SetupAckRequest`] expect a response with the
+//! same `requestId`.
 
 use super::request::requests;
 use super::{ConfigContext, FuzzyContext, Map, NamedMessage, ServiceInfo};

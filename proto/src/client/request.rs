@@ -1,10 +1,11 @@
-//! Requests of clients.
+//! Requests that clients send.
 
 use super::{Instance, ListenContext, Map, NamedMessage};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Declares requests: their module, and their members besides `headers`, `requestId`, `module`.
+/// Declares request structs from a module name and the fields besides `headers`, `requestId` and
+/// `module`.
 macro_rules! requests {
     ($($(#[$doc:meta])* $name:ident in $module:literal {
         $($(#[$attribute:meta])* $field:ident: $type:ty,)*

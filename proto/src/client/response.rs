@@ -4,7 +4,7 @@ use super::{ChangedConfig, NamedMessage, ServiceInfo};
 use crate::code::RESULT_OK;
 use serde::{Deserialize, Serialize};
 
-/// Declares responses: their members besides those that every response has.
+/// Declares response structs from the fields besides those common to all responses.
 macro_rules! responses {
     ($($(#[$doc:meta])* $name:ident {
         $($(#[$attribute:meta])* $field:ident: $type:ty,)*
@@ -24,7 +24,7 @@ macro_rules! responses {
             pub success: bool,
         }
 
-        /// A success.
+        /// The default response is a success.
         impl Default for $name {
             fn default() -> Self {
                 Self {
@@ -45,10 +45,10 @@ macro_rules! responses {
 }
 
 responses! {
-    /// The members that every response has. Can read any response.
+    /// The fields common to all responses; any response can be parsed as this type.
     Response {}
 
-    /// A failure that belongs to no handler.
+    /// A failure that is not specific to a request type.
     ErrorResponse {}
 
     ServerCheckResponse {
@@ -82,7 +82,7 @@ responses! {
     }
 
     ServiceListResponse {
-        /// All names of the group, not only those of this page.
+        /// Total number of services in the group, not only on this page.
         count: i64,
         service_names: Option<Vec<String>>,
     }

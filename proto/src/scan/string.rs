@@ -71,8 +71,7 @@ impl<'a> Scanner<'a> {
     fn unicode(&mut self) -> Result<char, ParseError> {
         let first = self.hex(self.at)?;
         let Some(character) = char::from_u32(first) else {
-            // Java accepts half a surrogate pair and fails later when it has to write it. It is
-            // rejected here at once.
+            // Reject an unpaired surrogate now. Java accepts it but fails later when writing it.
             let lone = || self.error("an unpaired surrogate in a string");
             let second = self.hex(self.at + 6).map_err(|_| lone())?;
             if first >= 0xdc00 || !(0xdc00..0xe000).contains(&second) {
@@ -115,7 +114,7 @@ mod tests {
             text(r#""a\"\\\/\b\f\n\r\t\u00e9\u00E9\ud83d\ude00\u0000z""#).as_deref(),
             Ok("a\"\\/\u{8}\u{c}\n\r\téé\u{1F600}\u{0}z")
         );
-        // At each position within the eight-byte step.
+        // Test an escape at every position of the eight-byte scan step.
         for before in 0..20 {
             let plain = "é".repeat(before / 2) + &"x".repeat(before % 2);
             assert_eq!(text(&format!("\"{plain}\\u0041{plain}\"")), Ok(format!("{plain}A{plain}")));

@@ -1,4 +1,4 @@
-//! `envoy.service.auth.v3`: whether a request is allowed.
+//! Messages of Envoy's external authorization service, `envoy.service.auth.v3`.
 
 pub use crate::generated::external::authorization::*;
 
@@ -6,7 +6,6 @@ pub use crate::generated::external::authorization::*;
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {
-    /// Whether the request is allowed.
     pub fn allows(&self) -> bool {
         self.status.as_ref().is_none_or(|status| status.code == 0) && self.denied_response.is_none()
     }
@@ -17,7 +16,7 @@ mod tests {
     use super::*;
     use prost::Message;
 
-    /// Bytes as grpc-go writes them.
+    /// The inputs are encoded as grpc-go writes them.
     #[test]
     fn only_ok_response_allows_request() {
         for (bytes, allows) in [

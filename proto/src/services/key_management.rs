@@ -1,5 +1,5 @@
-//! `v2.KeyManagementService`, the plugin protocol of Kubernetes: a key that never leaves its
-//! service encrypts and decrypts other keys.
+//! Messages of `v2.KeyManagementService`, the Kubernetes KMS plugin protocol. The service encrypts
+//! and decrypts data keys with a master key that never leaves it.
 
 pub use crate::generated::external::key_management::*;
 

@@ -1,4 +1,4 @@
-//! `grpc.health.v1`: whether the server serves.
+//! Messages of the standard gRPC health service, `grpc.health.v1`.
 
 pub use crate::generated::grpc::health::v1::health_check_response::ServingStatus;
 pub use crate::generated::grpc::health::v1::*;

@@ -22,7 +22,7 @@ const INVALID_ARGUMENT: i32 = 3;
 pub struct Schema {
     files: Vec<File>,
     by_name: HashMap<String, usize>,
-    /// Full names of services, methods, messages and enums to the file that declares them.
+    /// Maps the full name of each service, method, message and enum to the file that declares it.
     by_symbol: HashMap<String, usize>,
     services: Vec<String>,
 }
@@ -125,7 +125,7 @@ impl Schema {
             .encode_to_vec())
     }
 
-    /// A file and everything that it imports, itself first.
+    /// Builds a response with a file followed by its transitive imports.
     fn files(&self, index: Option<&usize>, name: &str) -> MessageResponse {
         let Some(first) = index else { return not_found(name) };
         let mut order = vec![*first];

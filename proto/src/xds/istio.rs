@@ -1,5 +1,5 @@
-//! What istiod reads from a configuration source: service entries, each with metadata. Also the
-//! requests and responses of its older Mesh Configuration Protocol.
+//! Messages that istiod reads from a configuration source: service entries with metadata, and the
+//! requests and responses of the older Mesh Configuration Protocol.
 
 pub use crate::generated::external::istio::*;
 
