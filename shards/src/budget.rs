@@ -17,13 +17,15 @@ use usage::{Amount, Usage};
 /// Up to this share of the capacity, any state may grow.
 const STATE_PERCENT: u64 = 50;
 
-/// Up to this share, small namespaces may grow, and users and namespaces may be created.
+/// Up to this share of the capacity, small namespaces may grow, and users and namespaces may be
+/// created.
 const RESERVE_PERCENT: u64 = 60;
 
-/// Up to this share, clients with few watches may add more.
+/// Up to this share of the capacity, clients with few watches may add more.
 const WATCH_PERCENT: u64 = 70;
 
-/// Up to this share, connections are accepted and large requests and responses are buffered.
+/// Up to this share of the capacity, connections are accepted and large requests and responses are
+/// buffered.
 const BUFFER_PERCENT: u64 = 75;
 
 /// A namespace that uses at most this share of the capacity for one resource is small.
@@ -32,7 +34,7 @@ const SMALL_NAMESPACE_PERCENT: u64 = 3;
 /// A connection with fewer subscriptions or listeners than this may use `WATCH_PERCENT`.
 const FEW_WATCHES: usize = 1_000;
 
-/// Once state may not grow, the watches of one namespace may take this share of the capacity.
+/// Above `STATE_PERCENT`, the watches of one namespace are limited to this share of the capacity.
 const NAMESPACE_WATCH_PERCENT: u64 = 5;
 
 /// Estimated memory of a watch, its topic and a typical name.
@@ -44,13 +46,14 @@ const HISTORY_PERCENT: u64 = 15;
 
 const UNCHECKED_BUFFER_BYTES: usize = 64 << 10;
 
-/// The share of a smaller member's limit that is assumed to be capacity. Its overhead is unknown.
+/// Share of a smaller peer's limit that is assumed to be usable, since the peer's overhead is
+/// unknown.
 const PEER_PERCENT: u64 = 85;
 
 /// Kernel memory of an idle TCP socket.
 const SOCKET_BYTES: u64 = 4_608;
 
-/// Why state may not grow.
+/// The limit that prevents state from growing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BudgetRejection {
     Memory,
@@ -76,7 +79,7 @@ impl BudgetRejection {
     }
 }
 
-/// Shared by all cores of a node. The default has no limit and no quotas.
+/// The memory budget shared by all cores of a node. The default has no limit and no quotas.
 #[derive(Debug)]
 pub struct Budget {
     limit: u64,
@@ -84,7 +87,7 @@ pub struct Budget {
     cluster_limit: AtomicU64,
     /// Returns the bytes of all live allocations.
     heap: fn() -> u64,
-    /// The heap of the empty node.
+    /// Heap size before any state was loaded.
     baseline: u64,
     /// Memory outside the heap: sockets, stacks and fragmentation.
     overhead: AtomicU64,
@@ -100,7 +103,8 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// Call it before any state is loaded: what `heap` returns now is not available for state.
+    /// Creates a budget. Call this before loading state: the current heap size becomes the baseline
+    /// and is not available for state.
     pub fn new(limit: u64, heap: fn() -> u64, quotas: Quotas) -> Self {
         Self {
             limit,
@@ -146,7 +150,7 @@ impl Budget {
         self.heap_used().max(self.usage.total_bytes())
     }
 
-    /// The value of [`Budget::used`] from which large namespaces cannot grow.
+    /// The value of [`Budget::used`] above which only small namespaces may grow.
     pub fn state_limit(&self) -> u64 {
         share(self.cluster_capacity(), STATE_PERCENT)
     }
@@ -161,10 +165,8 @@ impl Budget {
         (self.heap)() + bytes <= self.heap_limit()
     }
 
-    /// Checks that a response of this size may be built. Small ones always may.
-    ///
-    /// # Errors
-    /// The budget is exhausted. The rejection is counted.
+    /// Checks that a response of this size fits the budget, and counts a rejection. Small responses
+    /// always pass.
     pub fn admit_buffer(&self, bytes: usize) -> Result<(), BudgetRejection> {
         let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.can_buffer(bytes as u64);
         if fits { Ok(()) } else { Err(self.count_rejection(BudgetRejection::Memory)) }
@@ -175,8 +177,8 @@ impl Budget {
         self.heap_used() + bytes <= share(self.cluster_capacity(), BUFFER_PERCENT)
     }
 
-    /// Checks that a namespace may grow. `pending` is its growth that was admitted but is not
-    /// accounted yet, and `pending_bytes` that of all namespaces.
+    /// Checks that a namespace may grow by `growth`. `pending` is the namespace's admitted but not
+    /// yet accounted growth, and `pending_bytes` is the same for all namespaces.
     ///
     /// # Errors
     /// The limit that would be exceeded. The caller [counts](Budget::count_rejection) it.
@@ -223,10 +225,7 @@ impl Budget {
         self.heap_used() + more as u64 * WATCH_BYTES <= share(self.capacity(), percent)
     }
 
-    /// [`Budget::can_add_watches`] as a result.
-    ///
-    /// # Errors
-    /// The budget is exhausted. The rejection is counted.
+    /// Like [`Budget::can_add_watches`], but counts and returns a rejection.
     pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), BudgetRejection> {
         if self.can_add_watches(held, more) {
             Ok(())
@@ -235,10 +234,8 @@ impl Budget {
         }
     }
 
-    /// Checks that watches may be added in these namespaces. They are read only if memory is low.
-    ///
-    /// # Errors
-    /// One of them has used its share. The rejection is counted.
+    /// Checks that watches may be added in these namespaces. When memory is low, counts and returns
+    /// a rejection if one of them has used its share; otherwise `namespaces` is not read.
     pub fn admit_watches_in<'a>(
         &self,
         namespaces: impl IntoIterator<Item = &'a str>,
@@ -267,7 +264,7 @@ impl Budget {
         rejection
     }
 
-    /// Requests that were rejected for this reason.
+    /// Number of requests rejected for this reason.
     pub fn rejections(&self, rejection: BudgetRejection) -> u64 {
         self.rejections[rejection as usize].load(Relaxed)
     }
@@ -280,7 +277,8 @@ impl Budget {
         self.limit.saturating_sub(self.baseline + self.overhead.load(Relaxed))
     }
 
-    /// The overhead of this node says nothing about that of a peer.
+    /// The capacity of the smallest member. This node's overhead is not subtracted from a peer's
+    /// limit.
     fn cluster_capacity(&self) -> u64 {
         self.capacity().min(self.cluster_limit.load(Relaxed).saturating_sub(self.baseline))
     }

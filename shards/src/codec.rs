@@ -1,7 +1,7 @@
-//! The encoding of commands and records: integers as LEB128 varints, texts and bytes with their
-//! length in front. Reading never panics, and never allocates more than the size of the input.
+//! Binary encoding of commands and records: integers as LEB128 varints, strings and bytes with a
+//! length prefix. Decoding never panics and never allocates more than the size of the input.
 
-/// Why bytes cannot be decoded, for logs.
+/// Description of a decoding failure, for logs.
 pub type DecodeError = &'static str;
 
 /// Maximum length of an encoded integer.
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips() {
+    fn integers_strings_and_raw_bytes_round_trip() {
         let numbers = [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX - 1, u64::MAX];
         let mut writer = Writer::default();
         for number in numbers {

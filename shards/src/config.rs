@@ -1,4 +1,4 @@
-//! The config module: what a config holds, and the tables from which every core reads.
+//! Config data types, and the shared tables from which every core reads configs.
 
 pub mod capacity;
 pub mod class;

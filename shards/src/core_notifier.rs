@@ -26,8 +26,8 @@ pub struct CoreNotifier {
     replies: VecDeque<(Core, CoreReply)>,
     /// Lock notices that wait for queue capacity. Bounded by the waiters of the receiving core.
     notices: VecDeque<(Core, CoreReply)>,
-    /// By core: whether it must be notified that services it owns changed. Several changes need
-    /// only one message.
+    /// Per core: true if it must be notified that some of its services changed. Several changes
+    /// need only one message.
     services: Vec<bool>,
     /// False if `changes`, `notices` and `services` have nothing to send.
     has_changes: bool,

@@ -5,25 +5,26 @@ use crate::health::check::CheckCounters;
 /// Rejected calls by reason. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Rejections {
-    /// 300, the node is starting.
+    /// Error 300: the node is starting.
     pub starting: u64,
-    /// 301, the connection has no setup.
+    /// Error 301: the connection has not been set up.
     pub unregistered: u64,
-    /// 502, the body is not a valid request.
+    /// Error 502: the body is not a valid request.
     pub malformed: u64,
-    /// The naming module rejected it (parameter check, illegal arguments).
+    /// Rejected by the naming module's validation (parameter check, illegal arguments).
     pub invalid: u64,
-    /// 403, no permission.
+    /// Error 403: permission denied.
     pub denied: u64,
-    /// −401, the connection is not a naming client.
+    /// Error −401: the connection is not a naming client.
     pub not_naming: u64,
-    /// 503, too many requests in flight to the owner core.
+    /// Error 503: too many requests in flight to the owner core.
     pub queue_full: u64,
-    /// 503, [`crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX`] or `..PER_CORE_MAX`.
+    /// Error 503: [`crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX`] or the per-core limit was
+    /// reached.
     pub subscriptions: u64,
-    /// 503, [`crate::limits::PUBLISHED_PER_CONNECTION_MAX`].
+    /// Error 503: [`crate::limits::PUBLISHED_PER_CONNECTION_MAX`] was reached.
     pub published: u64,
-    /// 503, [`crate::limits::FUZZY_WATCHES_PER_CONNECTION_MAX`].
+    /// Error 503: [`crate::limits::FUZZY_WATCHES_PER_CONNECTION_MAX`] was reached.
     pub fuzzy_watches: u64,
 }
 
@@ -39,15 +40,15 @@ pub struct Closes {
     pub stopping: u64,
 }
 
-/// Pushes to subscribers or notifications of listeners. Never reset.
+/// Counters of pushes to subscribers or of notifications to listeners. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Deliveries {
     pub sent: u64,
     /// Acknowledged with success.
     pub acknowledged: u64,
-    /// No acknowledgement in time, or a negative one.
+    /// Deliveries that timed out or got a negative acknowledgement.
     pub failed: u64,
-    /// Changes merged into a later push, because one was not acknowledged yet.
+    /// Changes merged into a later push because the previous push was still unacknowledged.
     pub coalesced: u64,
     /// Times that the push window became full.
     pub window_stalls: u64,
@@ -77,15 +78,18 @@ pub struct ConfigCounters {
     pub unverified_over: u64,
     /// Proposals rejected when they were applied: CAS, capacity, gray variants.
     pub rejected: u64,
-    /// 503, proposals that were not committed: disk, leader, full queue.
+    /// Proposals that failed to commit (disk error, no leader, full queue); error 503.
     pub unready: u64,
-    /// 503, [`crate::limits::LISTENERS_PER_CONNECTION_MAX`] or `..PER_CORE_MAX`.
+    /// Listeners rejected with 503 by [`crate::limits::LISTENERS_PER_CONNECTION_MAX`] or the
+    /// per-core limit.
     pub listeners_rejected: u64,
     /// Long polls, completed immediately or held open.
     pub polls: u64,
-    /// 503, [`crate::limits::POLLS_PER_CORE_MAX`] or `POLL_KEYS_PER_CORE_MAX`.
+    /// Polls rejected with 503 by [`crate::limits::POLLS_PER_CORE_MAX`] or
+    /// `POLL_KEYS_PER_CORE_MAX`.
     pub polls_rejected: u64,
-    /// 50310, too many patterns; 50311, a pattern matches too many configs.
+    /// Fuzzy watches that got error 50310 (too many patterns) and 50311 (too many matching
+    /// configs).
     pub patterns_rejected: u64,
     pub matches_over: u64,
 }
@@ -93,8 +97,8 @@ pub struct ConfigCounters {
 /// Counters of the home side. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Connections with a setup by module, in the order of
-    /// [`crate::message::profile::Module::ALL`]. A gauge.
+    /// Gauge of set-up connections per module, in the order of
+    /// [`crate::message::profile::Module::ALL`].
     pub modules: [u64; 5],
     /// Pushes of services.
     pub pushes: Deliveries,
@@ -119,7 +123,7 @@ pub struct Counters {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ServiceCounts {
-    /// Services in the table, also those that only have subscribers.
+    /// Services in the table, including those that only have subscribers.
     pub services: usize,
     /// Publications: one per (connection, service).
     pub publications: usize,
@@ -156,7 +160,7 @@ pub struct ServiceCounts {
 pub struct ShardMetrics {
     /// Open connections, set up or not.
     pub connections: usize,
-    /// Distinct setups.
+    /// Distinct client profiles among the connections.
     pub profiles: usize,
     /// Subscriptions of this core's connections.
     pub subscriptions: usize,
@@ -169,7 +173,7 @@ pub struct ShardMetrics {
     pub listened: usize,
     /// Long polls held open.
     pub polls: usize,
-    /// See [`crate::limits::POLL_RECEIPTS_MAX`].
+    /// Poll receipts evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
     pub poll_receipts_evicted: u64,
     /// Fuzzy patterns of configs that are watched.
     pub config_patterns: usize,

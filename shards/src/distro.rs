@@ -29,32 +29,32 @@ pub use crate::key::Peer;
 use crate::key::mix;
 use bytes::Bytes;
 
-/// A request of the cluster's links to an owner core.
+/// A request from the cluster replication tasks to an owner core.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
-    /// The changes since the last request. The reply is deferred until there are some, or digests
-    /// are due.
+    /// Fetch the changes since the last request. The reply is deferred until there are some, or
+    /// digests are due.
     Changes,
-    /// Compare digests soon.
+    /// Schedule a digest comparison.
     Compare,
-    /// Everything that clients of this node publish in these slots, all of this core, from the
-    /// `after`th service on.
+    /// Fetch the publications of this node's clients in these slots, which all belong to this core,
+    /// from the `after`th service on.
     Slots { slots: Vec<u16>, after: u32 },
-    /// A page of the publications that changed since the last such request, for the `instances`
-    /// file. The reply is [`Reply::Done`] if they were not recorded, and a snapshot is required.
+    /// Fetch a page of the publications changed since the last such request, for the `instances`
+    /// file. The reply is [`Reply::Done`] if changes were not recorded and a snapshot is required.
     Edits,
-    /// A page of a snapshot: what clients publish, those of other nodes too, in services from this
-    /// position on. The first page restarts the recording for [`Request::Edits`].
+    /// Fetch a snapshot page with the publications of all nodes' clients, from service position
+    /// `from` on. The first page restarts the recording for [`Request::Edits`].
     Published { from: u32 },
-    /// The publications of another node's clients, in services from this position on.
+    /// Fetch the publications of another node's clients, from service position `from` on.
     Retained { peer: Peer, from: u32 },
     /// Apply another node's items, and compare digests if present.
     Apply { peer: Peer, items: Items, digests: Option<Digests> },
-    /// The nodes that are currently reachable.
+    /// Update the set of reachable nodes.
     Members(Members),
-    /// The conclusions of this node's assessment.
+    /// Update the results of this node's cluster assessment.
     Reachability(Reachability),
-    /// The conditions for retention.
+    /// Fetch this core's retention conditions.
     Conditions,
     /// Execute a call that the node `from` has forwarded.
     Execute { from: u64, call: Bytes },
@@ -74,16 +74,16 @@ pub enum Request {
 /// Which of another node's instances to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PurgeScope {
-    /// Those that clients of other nodes publish too: they have moved.
+    /// Instances that clients of other nodes also publish, meaning that they have moved.
     Moved,
-    /// Those of HTTP clients that can use other nodes, and have been idle for this time.
+    /// Instances of HTTP clients that can use other nodes and have been idle for `idle_ms`.
     Idle {
         idle_ms: u64,
     },
-    /// Those of [`PurgeScope::PromptRedo`], but not in services that would lose too much at once
-    /// ([`crate::naming::rules::Rules::sudden_loss`]).
+    /// Like [`PurgeScope::PromptRedo`], but skips services that would exceed the sudden-loss limit
+    /// (`nacre.naming.sudden-loss`).
     WithinLossLimit,
-    /// All but those with [`crate::naming::version::Flags::SLOW_REDO`].
+    /// All instances except those with [`crate::naming::version::Flags::SLOW_REDO`].
     PromptRedo,
     All,
 }
@@ -109,12 +109,12 @@ pub enum Reply {
         items: Items,
         next: Option<u32>,
     },
-    /// The slots that differ.
+    /// Reply to [`Request::Apply`], with the slots whose digests differ.
     Applied {
         mismatched: Vec<u16>,
     },
-    /// Where to continue, how many services would lose too much at once, and how many publications
-    /// are outside the scope.
+    /// Reply to [`Request::Purge`]: the position to continue from, the number of services over the
+    /// sudden-loss limit, and the number of publications outside the scope.
     Purged {
         next: Option<u32>,
         over_limit: u32,
@@ -137,14 +137,14 @@ pub enum Reply {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedCall {
     pub to: u64,
-    /// Its number on this core.
+    /// The call's id on this core.
     pub call: u32,
-    /// The slot of its service, or [`QUERY_SLOT`] for a query to the whole node.
+    /// The slot of the call's service, or [`QUERY_SLOT`] for a node-wide query.
     pub slot: u16,
     pub bytes: Bytes,
 }
 
-/// Takes the place of the service's slot in a query to the whole node.
+/// Placeholder slot that marks a node-wide query.
 pub const QUERY_SLOT: u16 = u16::MAX;
 impl ForwardedCall {
     /// The call as it is sent to another node.
@@ -160,7 +160,7 @@ pub struct Digests {
     pub digests: Vec<u64>,
 }
 
-/// Bytes of items in one reply, unless a single one is larger.
+/// Maximum bytes of items in one reply, unless a single item is larger.
 pub const REPLY_BYTES: usize = 256 << 10;
 
 /// One encoded item and its slot.
@@ -183,15 +183,16 @@ impl Members {
     }
 }
 
-/// What an owner core needs to know of the [`assessment`]. The default suits a standalone node.
+/// The part of the [`assessment`] that an owner core needs. The default suits a standalone node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reachability {
-    /// This node has finished its take-over.
+    /// True once this node has finished its take-over at startup.
     pub has_started: bool,
     pub conditions: Conditions,
-    /// The members whose instances do not arrive.
+    /// The members from which this node receives no instances.
     pub unreachable: Vec<Route>,
-    /// Nodes with a complete view receive the heartbeats of all live HTTP clients from now on.
+    /// This node is excluded from health checking: nodes with a complete view now receive the
+    /// heartbeats of all live HTTP clients.
     pub is_excluded: bool,
     /// Many clients of a departed node are returning, and others may be waiting behind them.
     pub awaits_clients: bool,
@@ -205,17 +206,17 @@ pub struct Route(u16);
 
 impl Route {
     pub const NONE: Self = Self(0);
-    /// Only this node.
+    /// The client has used only this node.
     pub const DIRECT: Self = Self(1);
-    /// Several nodes.
+    /// The client has used several nodes.
     pub const ROAMING: Self = Self(u16::MAX);
 
-    /// Only this other node.
+    /// The route of a client that has used only the other node `node`.
     pub fn via(node: u64) -> Self {
         Self(2 + (mix(node) % u64::from(u16::MAX - 2)) as u16)
     }
 
-    /// The route of a client that has used both.
+    /// Combines two routes of one client; different routes give [`Route::ROAMING`].
     pub fn merge(self, other: Self) -> Self {
         if self == Self::NONE || self == other { other } else { Self::ROAMING }
     }

@@ -1,4 +1,4 @@
-//! The replicated state. Commands go in; replies and changed records come out.
+//! The replicated state machine: applies commands, and returns replies and changed records.
 //!
 //! The same commands in the same order give the same state, replies and records on every node. For
 //! that, a command contains its time, ids, hashes and the limits in force, and applying it reads

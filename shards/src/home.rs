@@ -1,8 +1,8 @@
 //! The home side of a core: the connections it accepted, and what is pushed to them.
 //!
-//! It stores no instances. What connections publish goes to owner cores as requests; the state of
-//! services comes back in responses and change notifications. Invariants (`architecture.md`, "The
-//! contract between home and owner"):
+//! The home side stores no instances. It sends publications to owner cores as requests, and
+//! receives service state in responses and change notifications. Invariants (`architecture.md`,
+//! "The contract between home and owner"):
 //!
 //! * Requests to one owner core are sent in the order in which they were made, even if they had to
 //!   wait for queue capacity.
@@ -282,7 +282,7 @@ impl HomeState {
         [self.subscriptions.ledger(), listeners, polls]
     }
 
-    /// Whether timers are due that [`HomeState::tick`] left for the next call.
+    /// Returns true if [`HomeState::tick`] left due timers for its next call.
     pub fn is_late(&self, run_time_ms: u64) -> bool {
         self.cx.env.wheel.is_due(run_time_ms)
     }
@@ -322,7 +322,7 @@ impl HomeState {
         }
     }
 
-    /// Whether [`HomeState::drain`] has something to do now.
+    /// Returns true if [`HomeState::drain`] has work to do.
     pub fn has_work(&self) -> bool {
         match self.cx.env.phase {
             Phase::Stopping => self.cx.conns.has_resets(),
@@ -361,8 +361,8 @@ impl HomeState {
         self.scans.clear();
     }
 
-    /// The transport is closed. Everything the connection holds is withdrawn, unless the server is
-    /// stopping: then the server caused the disconnect, and service lists must not change.
+    /// Handles a closed transport: withdraws the connection's publications and subscriptions.
+    /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         self.cx.conns.transport_closed(&mut self.cx.env, conn, turn);
         self.release(conn, turn);
@@ -397,7 +397,8 @@ impl HomeState {
         }
     }
 
-    /// Users, roles or permissions may have changed. If so, checks all withheld entries again.
+    /// Rechecks all withheld subscriptions and listeners if users, roles or permissions have
+    /// changed.
     pub(crate) fn permissions_changed(&mut self) {
         if !self.cx.conns.observe_permissions(&mut self.cx.env) {
             return;
@@ -408,7 +409,7 @@ impl HomeState {
 
     /// Sends at most `pushes` pushes, of which large topics get at most half.
     fn push_some(&mut self, pushes: usize, turn: &mut Turn<'_>) {
-        // Each module gets half, so that neither delays the pushes of the other for long.
+        // Naming and config each get half of the budget, so that neither starves the other.
         let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
         let others_wait = self.config_watches.has_work();
         let mut budget =
@@ -436,7 +437,7 @@ impl HomeState {
         }
     }
 
-    /// A connection is no longer congested: its output was written. Queues everything it missed.
+    /// Queues the pushes that a connection missed while it was congested.
     pub(crate) fn resume(&mut self, slot: u32, now_ms: u64) {
         self.subscriptions.resume_subscriptions(&mut self.cx, slot, now_ms);
         self.listeners.notifications_mut().resume_subscriptions(&mut self.cx, slot, now_ms);
@@ -444,7 +445,7 @@ impl HomeState {
         self.config_watches.resume(&mut self.cx, slot);
     }
 
-    /// Configs changed; the tables already contain the new state.
+    /// Notifies listeners and fuzzy watches of config changes, which are already in the tables.
     pub(crate) fn configs_changed(&mut self, changes: &[ConfigChange]) {
         if self.cx.env.phase == Phase::Stopping {
             return;
@@ -462,8 +463,8 @@ impl HomeState {
         }
     }
 
-    /// Handles any response on the stream. It proves that the client is alive. If it belongs to no
-    /// unacknowledged push it has no other effect.
+    /// Handles a client's response on its stream. Any response counts as activity, even if it
+    /// matches no pending push.
     pub(crate) fn acknowledged(
         &mut self,
         conn: ConnKey,

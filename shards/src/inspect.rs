@@ -209,7 +209,8 @@ impl HomeState {
             subscription::Stage::Requested => PushStage::Requested,
             subscription::Stage::Idle if record.number == 0 => PushStage::Responded,
             subscription::Stage::Idle => PushStage::Settled,
-            // While a newer state is held back, this is the time until which it waits.
+            // If a newer state is held back, `due_ms` is the coalescing timeout instead of the ack
+            // timeout.
             subscription::Stage::InFlight => PushStage::Waiting { until_ms: due_ms },
             subscription::Stage::Delayed => PushStage::Scheduled { at_ms: due_ms },
             subscription::Stage::Withheld => PushStage::Withheld,
@@ -236,7 +237,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// The Unix time of a running time.
+    /// Converts a running time to Unix time.
     fn unix_at(self, at_ms: u64) -> u64 {
         (self.now.unix_ms + at_ms).saturating_sub(self.run_time_ms)
     }
@@ -363,7 +364,8 @@ impl OwnerState {
 }
 
 impl RowFilter {
-    /// Reads the name only if the filter needs it, because names are stored apart from the records.
+    /// Matches a service against the filter. Reads its name only if needed, because names are
+    /// stored apart from the records.
     fn matches_name(&self, service: &Service) -> bool {
         self.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
             && (self.text.is_empty() || service.key.grouped().contains(&self.text))

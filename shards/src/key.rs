@@ -1,4 +1,4 @@
-//! Which core owns what: the hash from a service to its slot, and the map from slots to cores.
+//! Keys of services, configs and clients, and their mapping to slots and cores.
 
 use std::fmt;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl ConnKey {
         Self { home, slot: u32::MAX, generation: ticket }
     }
 
-    /// The ticket of [`ConnKey::from_ticket`].
+    /// Returns the ticket if this key was built by [`ConnKey::from_ticket`].
     pub const fn ticket(self) -> Option<u32> {
         match self.slot {
             u32::MAX => Some(self.generation),
@@ -44,7 +44,7 @@ pub enum ClientKey {
     /// A connection. The fields of its key are inlined, so that this type is no larger than a
     /// [`ConnKey`].
     Connection { home: Home, slot: u32, generation: u32 },
-    /// A client over HTTP, which keeps its instance alive by heartbeats: both halves of its
+    /// An HTTP client that keeps its instance alive by heartbeats. The fields are those of its
     /// [`Registration`](crate::distro::registration::Registration).
     Heartbeats { slot: u32, generation: u32 },
     /// A client of another node, which has sent its publications ([`crate::distro`]).
@@ -52,16 +52,16 @@ pub enum ClientKey {
 }
 
 impl ClientKey {
-    /// Marks the core of a client that sends heartbeats to another node. There are at most 128
-    /// cores.
+    /// Flag in the `core` field of a remote client that uses heartbeats. There are at most 128
+    /// cores, so the bit is free.
     pub const HEARTBEATS: u8 = 0x80;
 
-    /// Whether it is a client of this other node.
+    /// Returns true if the client belongs to the peer `node`.
     pub fn is_from(self, node: Peer) -> bool {
         matches!(self, Self::Remote { peer, .. } if peer == node)
     }
 
-    /// Whether it is a client over HTTP, of this node or another one.
+    /// Returns true for HTTP clients, of this node or another one.
     pub fn uses_heartbeats(self) -> bool {
         match self {
             Self::Connection { .. } => false,
@@ -120,10 +120,7 @@ pub struct ServiceKey {
 }
 
 impl ServiceKey {
-    /// Validates and joins the three parts.
-    ///
-    /// # Errors
-    /// A part is longer than [`NAME_PART_BYTES_MAX`].
+    /// Joins the three parts. Fails if one is longer than [`NAME_PART_BYTES_MAX`].
     pub fn new(namespace: &str, group: &str, service: &str) -> Result<Self, NameError> {
         let fits = [namespace, group, service].iter().all(|part| part.len() <= NAME_PART_BYTES_MAX);
         fits.then(|| Self::from_valid(namespace, group, service)).ok_or(NameError)
@@ -163,7 +160,7 @@ impl ServiceKey {
         &self.text[self.namespace_bytes as usize + self.group_bytes as usize + 4..]
     }
 
-    /// Takes about 50 ns.
+    /// Hashes the key to its slot, in about 50 ns.
     pub fn slot(&self) -> u32 {
         slot_of(&self.text)
     }
@@ -191,19 +188,19 @@ pub struct ConfigName<'a> {
 }
 
 impl ConfigName<'_> {
-    /// The sort key in the tables of configs, within a slot too: comparing two numbers reads no
-    /// text. Names with equal hashes are then compared as text.
+    /// The hash that orders configs in the tables, also within a slot, so that most comparisons
+    /// read no text. Names with equal hashes are compared as text.
     pub fn hash(&self) -> u64 {
         hash_parts([self.data_id, "+", self.group, "+", self.namespace])
     }
 
-    /// Its slot in the tables of configs.
+    /// The name's slot in the config tables.
     pub fn slot(&self) -> u32 {
         slot_of_hash(self.hash())
     }
 
-    /// Whether each part is valid in a key: not too long, and without NUL, which separates the
-    /// parts in sorted name lists.
+    /// Returns true if no part is too long or contains a NUL, which separates the parts in sorted
+    /// name lists.
     pub fn is_valid(&self) -> bool {
         let fits = |part: &str| part.len() <= NAME_PART_BYTES_MAX && !part.contains('\0');
         [self.data_id, self.group, self.namespace].into_iter().all(fits)
@@ -220,10 +217,7 @@ pub struct ConfigKey {
 }
 
 impl ConfigKey {
-    /// Validates and joins the parts.
-    ///
-    /// # Errors
-    /// The name is not [valid](ConfigName::is_valid).
+    /// Joins the parts. Fails if the name is not [valid](ConfigName::is_valid).
     pub fn new(name: ConfigName<'_>) -> Result<Self, NameError> {
         name.is_valid().then(|| Self::from_valid(name)).ok_or(NameError)
     }

@@ -1,9 +1,9 @@
 //! All limits, each with its unit, the reason for its value, and what happens when it is reached.
 
-/// Core requests in flight from one core to all others, divided among the pairs of cores. 16,384
-/// entries of about 100 bytes and as many responses of 160 bytes are 4 MiB a core. With half of it,
-/// a burst of sixteen connections that used all their streams was rejected. Beyond it a call gets
-/// errorCode 503 after [`REJECTION_DELAY_MS`].
+/// Maximum requests in flight from one core, divided among the other cores. 16,384 requests of
+/// about 100 bytes and as many responses of 160 bytes take 4 MiB per core. Half this value rejected
+/// a burst from sixteen connections that used all their streams. Further calls get errorCode 503
+/// after [`REJECTION_DELAY_MS`].
 pub const QUEUE_REQUESTS_PER_CORE: usize = 16_384;
 
 /// Minimum share of one pair of cores, for machines with very many cores.
@@ -30,7 +30,7 @@ pub const FAN_SLICE: usize = 128;
 pub struct PushWindowLimits {
     /// Lists and configs above this size are paced by the window.
     pub large_bytes: usize,
-    /// Payload bytes in flight from which further pushes wait.
+    /// Further pushes wait while at least this many payload bytes are in flight.
     pub in_flight_bytes: usize,
     /// Payload bytes after which a drain ends, so that it delays other requests only briefly and
     /// congestion is detected before a connection is sent more.
@@ -64,9 +64,9 @@ pub const TIMER_EFFECTS_MAX: usize = 16;
 /// freed, or one burst would cost its memory for ever.
 pub const RETAINED_CAPACITY: usize = 256;
 
-/// A reconnect storm: at least so many setups on one core, in each of so many consecutive windows
-/// of this length. 500 a second for five seconds is more than a busy start of a few services, and
-/// some thousand clients that connect at once are done sooner.
+/// A reconnect storm is at least this many setups on one core, in each of [`STORM_WINDOWS`]
+/// consecutive windows of [`STORM_WINDOW_MS`]. A few services starting up, or a burst of a few
+/// thousand clients, do not sustain 500 setups a second for five seconds.
 pub const STORM_ARRIVALS_PER_WINDOW: u64 = 125;
 pub const STORM_WINDOW_MS: u64 = 250;
 pub const STORM_WINDOWS: u64 = 20;
@@ -92,14 +92,15 @@ pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 /// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 50_000;
 
-/// Services published by one connection. Synchronisers publish for others. Beyond it: errorCode
-/// 503.
+/// Maximum services published by one connection. It is high because sync tools publish for many
+/// services. Further ones get errorCode 503.
 pub const PUBLISHED_PER_CONNECTION_MAX: usize = 50_000;
 
-/// Subscriptions of one core. Their number is part of push ids. Beyond it: errorCode 503.
+/// Maximum subscriptions per core, since their index must fit in a push id. Further ones get
+/// errorCode 503.
 pub const SUBSCRIPTIONS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 1;
 
-/// Services that calls of one core wait for ([`crate::home::push::watcher`]). Beyond it: 503.
+/// Maximum services watched per core ([`crate::home::push::watcher`]). Further watches get 503.
 pub const WATCHED_PER_CORE_MAX: usize = 100_000;
 
 /// Configs one connection listens to. SDKs open one connection for every 3,000; the limit is that
@@ -107,22 +108,24 @@ pub const WATCHED_PER_CORE_MAX: usize = 100_000;
 /// response and errorCode 503.
 pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 
-/// Repetitions of an acknowledged config notification that no query or listen follows. Beyond it:
-/// the listener's notifications are not repeated until it queries or listens again.
+/// Maximum repetitions of a config notification that is acknowledged but not followed by a query or
+/// listen. After that, notifications are not repeated until the client queries or listens again.
 pub const NOTIFICATION_REPEATS_MAX: u8 = 4;
 
-/// Milliseconds from the acknowledgement to the first of these repetitions. Doubles each time.
+/// Delay between the acknowledgement of a config notification and its first repetition. Doubles
+/// each time.
 pub const NOTIFICATION_REPEAT_MS: u32 = 1_000;
 
-/// Listeners of one core. Their number is part of push ids. Beyond it: errorCode 503.
+/// Maximum listeners per core, since their index must fit in a push id. Further ones get errorCode
+/// 503.
 pub const LISTENERS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 2;
 
 /// Long polls held open on one core. Each uses one of its 16,384 HTTP connections; the rest stays
 /// free for other requests. Beyond it: 503 after a second, and counted.
 pub const POLLS_PER_CORE_MAX: usize = 15_872;
 
-/// Configs that all long polls of one core wait for, about 100 bytes each: 60 for each poll. Beyond
-/// it: 503 after a second.
+/// Maximum configs in all long polls of one core: 60 per poll on average, about 100 bytes each.
+/// Further polls get 503 after a second.
 pub const POLL_KEYS_PER_CORE_MAX: usize = 1 << 20;
 
 /// Milliseconds a poll is held open at most, whatever timeout it requests. A client that has
@@ -133,8 +136,9 @@ pub const POLL_MS_MAX: u32 = 600_000;
 /// may have exited, so it cannot count as outdated forever.
 pub const POLL_RECEIPT_MS: u64 = 300_000;
 
-/// Changes whose polls one core counts, and receipts (one for each change, address and tag, some
-/// 150 bytes). Beyond either limit, the oldest changes are evicted, and the evictions are counted.
+/// Maximum recent changes whose polls one core counts, and maximum receipts (one per change,
+/// address and tag; about 150 bytes). Beyond either limit, the oldest changes are evicted, and the
+/// evictions are counted.
 pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
 pub const POLL_RECEIPTS_MAX: usize = 32_768;
 
@@ -153,8 +157,8 @@ pub const DEFERRED_CONTEXTS_PER_CORE_MAX: usize = 16_384;
 /// Configs that one verification round lists. With more, it verifies all configs.
 pub const CONFIGS_PER_ROUND_MAX: usize = 4_096;
 
-/// Deletions that wait for a verification round, for the fuzzy watches of one connection. The
-/// client's next synchronisation finds further ones.
+/// Maximum fuzzy watch deletions per connection that wait for a verification round. The client's
+/// next synchronisation finds the rest.
 pub const UNVERIFIED_NAMES_PER_CONNECTION_MAX: usize = FUZZY_DELIVERIES_PER_CONNECTION_MAX / 2;
 
 /// Slots of the config tables that one turn scans for a fuzzy watch: some 6,000 names at 100,000
@@ -171,15 +175,15 @@ pub const BATCH_ITEMS_MAX: usize = 1_000;
 /// Bytes of an encoded batch: the largest Raft command. More are rejected with 413.
 pub const BATCH_BYTES_MAX: usize = 12 << 20;
 
-/// Bytes of the name of a source of configs. Longer ones are rejected.
+/// Maximum length of a config source's name. Longer ones are rejected.
 pub const SOURCE_BYTES_MAX: usize = 512;
 
-/// Sources with a baseline for one config; another replaces the oldest that is not the owner.
-/// Applying a batch depends on it, so a change needs a new cluster version.
+/// Maximum sources with a baseline for one config. A new source evicts the oldest one that is not
+/// the owner. Applying a batch depends on this value, so changing it needs a new cluster version.
 pub const BASELINES_PER_CONFIG_MAX: usize = 8;
 
-/// Applies in the log of one source; another replaces the oldest. Applying a batch depends on it,
-/// so a change needs a new cluster version.
+/// Maximum entries in one source's apply log. A new entry evicts the oldest. Applying a batch
+/// depends on this value, so changing it needs a new cluster version.
 pub const APPLIES_PER_SOURCE_MAX: usize = 128;
 
 /// Bytes of the group or the revision of an apply. Longer ones are rejected.
@@ -218,12 +222,11 @@ pub const FUZZY_DELIVERIES_PER_CONNECTION_MAX: usize = 4_096;
 /// Names in one batch of a fuzzy watch's first synchronisation, as in Nacos.
 pub const FUZZY_BATCH_NAMES: usize = 10;
 
-/// Bytes of text stored of one setup (version, tenant, labels, abilities); typical ones have some
-/// 200. The rest is left out, and the connection is served.
+/// Maximum bytes stored of one setup (version, tenant, labels, abilities). About 200 are typical.
+/// The rest is dropped, and the connection is still served.
 pub const PROFILE_BYTES_MAX: usize = 4_096;
 
-/// Bytes stored of `clientIp`. The parameter check of an address would allow more. Longer ones are
-/// ignored.
+/// Maximum length of a setup's `clientIp`. Longer values are ignored.
 pub const CLIENT_IP_BYTES_MAX: usize = 128;
 
 const _: () = assert!(FAN_SLICE <= PUSHES_PER_TURN_MAX, "a turn reaches several services");
@@ -253,7 +256,7 @@ pub const CHANGES_PER_TURN_MAX: usize = 1_024;
 /// of its core however often it changes. Smaller services have no pause.
 pub const CHANGE_PACE_INSTANCES: usize = 256;
 
-/// Maximum of that pause: what Nacos waits before each push.
+/// Maximum pause between two builds of a service's list. Equals Nacos' delay before each push.
 pub const CHANGE_PACE_MS_MAX: u64 = 500;
 
 /// Empty services checked in one tick. If 64,000 services become empty at once, 64 ticks clean them
@@ -312,8 +315,8 @@ pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 /// Longer ones are refused with 400.
 pub const SERVICE_TEXT_BYTES_MAX: usize = 16_384;
 
-/// Pollers (1.x clients that get changes by datagram) of one core, one for each client and service.
-/// Beyond it the client gets its response but no datagrams; it polls anyway.
+/// Maximum UDP subscriptions (1.x client, service) per core. Further clients get no pushes and rely
+/// on polling.
 pub const POLLERS_PER_CORE_MAX: usize = 65_536;
 
 /// Bytes stored of a poller's user agent, such as `Nacos-Java-Client:v1.4.8`. The rest is cut off.
@@ -322,17 +325,16 @@ pub const AGENT_BYTES_MAX: usize = 64;
 /// Datagrams sent in one turn. Each is a system call of some 5 µs.
 pub const DATAGRAMS_PER_TURN_MAX: usize = 64;
 
-/// Datagrams sent to one poller without an acknowledgement. Then the poller is removed until its
-/// client sends another HTTP request. So no one can make the server send more than this to a
-/// foreign address.
+/// Maximum unacknowledged datagrams to one poller. The poller is then removed until its client
+/// sends another HTTP request, which bounds the traffic to a spoofed address.
 pub const DATAGRAMS_UNACKNOWLEDGED_MAX: u8 = 4;
 
 /// Bytes of a service's list that may be sent by datagram. The largest UDP payload is 65,507 bytes,
 /// but the list is compressed.
 pub const DATAGRAM_LIST_BYTES_MAX: usize = 1_048_576;
 
-/// Ring buffers in a core's trace of pushes. Services and configs are assigned by hash, so one with
-/// many pushes overwrites the events of one in so many others only.
+/// Ring buffers in a core's push trace. Topics are assigned by hash, so a busy topic overwrites
+/// only the events of the topics that share its ring.
 pub const TRACE_RINGS: usize = 128;
 
 /// Events in one ring buffer; the oldest is overwritten. A push and its outcome are two events. 40
@@ -349,7 +351,7 @@ pub const INSPECTION_VISITS_MAX: usize = 2_048;
 /// some 0.1 ms.
 pub const CLIENT_SEARCH_MAX: usize = 32_768;
 
-/// Pushes shown of one subscriber, the latest ones.
+/// Maximum recent pushes shown per subscriber.
 pub const PUSHES_SHOWN_MAX: usize = 8;
 
 /// Events in the journal of one core, and their bytes, about 200 each. The journal exists only
@@ -369,8 +371,8 @@ pub const JOURNAL_READERS_MAX: usize = 64;
 /// checks that its own client is still connected.
 pub const JOURNAL_HOLD_MS: u64 = 15_000;
 
-/// Milliseconds after which a core that waits for a change of another core's names gets an empty
-/// reply, and checks whether it still needs them.
+/// Maximum time that a core waits for a change of another core's service names. It then gets an
+/// empty reply, and checks whether it still needs the names.
 pub const LIST_HOLD_MS: u64 = 15_000;
 
 /// Milliseconds for which a journal without readers is kept, for a reader that reconnects.
@@ -426,9 +428,9 @@ pub const CONSECUTIVE_REPAIRS_MAX: u32 = 10;
 /// locally, and two nodes hold the client's instance for a while.
 pub const FORWARDED_CALLS_MAX: usize = 10_000;
 
-/// Publications of a service that are searched, when a client registers, for a departed node's
-/// instance at the same address. In larger services that instance stays until the node's
-/// publications expire, next to the new one if they differ.
+/// Maximum publications of a service that a registration searches for a departed node's instance at
+/// the same address. In larger services that instance stays until the node's publications expire,
+/// and is listed alongside the new one if they differ.
 pub const REPLACED_SEARCHED_MAX: usize = 1_000;
 
 /// Bytes of changes that are batched into one message to another node.
@@ -449,7 +451,7 @@ pub const MEMBER_TIMEOUT_MS: u64 = 5_000;
 /// Milliseconds between connection attempts to an unreachable node.
 pub const HELLO_RETRY_MS: u64 = 100;
 
-/// Numbers for other nodes. Each run of a node uses one until its publications expire.
+/// Maximum peer numbers. Each run of another node holds one until its publications expire.
 pub const PEERS_MAX: u8 = 255;
 
 /// Milliseconds for which a starting node waits for the instances of a member that is connected or
@@ -474,8 +476,8 @@ pub const SLOW_RECONNECT_MS: u64 = 5_000;
 /// Milliseconds after which a reconnected peer counts as in contact although slots still differ.
 pub const SYNC_MS_MAX: u64 = 10_000;
 
-/// Runs of other nodes whose instances are retained during a partition. With more they expire as
-/// usual, so that a peer that restarts in a loop does not use up [`PEERS_MAX`].
+/// Maximum runs of other nodes whose instances are retained during a partition. Beyond it they
+/// expire as usual, so that a peer in a restart loop does not use up [`PEERS_MAX`].
 pub const SENDERS_RETAINED_MAX: usize = 192;
 
 /// Milliseconds that a naming or lock client of a cluster has to acknowledge a redirect, and again
@@ -508,5 +510,6 @@ pub const LOCK_WAITERS_MAX: u32 = 1_024;
 /// time out after 3 s, and one may have been in flight when the stall began.
 pub const FAILOVER_STALL_MS: u64 = 2_500;
 
-/// Milliseconds after such a stall in which a client that disconnects counts as redirected.
+/// For this long after a stall of at least [`FAILOVER_STALL_MS`], a client that disconnects counts
+/// as redirected.
 pub const STALL_WINDOW_MS: u64 = 5_000;

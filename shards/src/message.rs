@@ -49,7 +49,7 @@ use std::sync::Arc;
 /// One input of a shard. Text borrows from the received bytes.
 #[derive(Debug)]
 pub enum Message<'a> {
-    /// The node has finished starting. From here on setups of SDKs are accepted.
+    /// The node has finished starting, and now accepts setups from SDKs.
     Started,
     /// The node is stopping: clients are notified, and their disconnects no longer change service
     /// lists.
@@ -63,9 +63,9 @@ pub enum Message<'a> {
     /// The first message on the bidirectional stream. `client_ip` comes from the payload's
     /// metadata.
     Setup { conn: ConnKey, client_ip: &'a str, setup: ConnectionSetupRequest<'a> },
-    /// A unary call of a type that has a handler. `request` is the parsed body (`grpc-protocol.md`
-    /// 4, rows 4 and 7 on), or the parser's error text (row 5), or `None` for a body that is JSON
-    /// null (row 6). `app` is the payload's `app` header, `tag` its `Vipserver-Tag`.
+    /// A unary call of a type that has a handler (`grpc-protocol.md` 4). `request` is the parsed
+    /// body, the parser's error text, or `None` if the body is JSON null. `app` and `tag` are the
+    /// payload's `app` and `Vipserver-Tag` headers.
     Call {
         conn: ConnKey,
         stream: u32,
@@ -75,8 +75,8 @@ pub enum Message<'a> {
         author: Option<Box<str>>,
         request: Result<Option<Request<'a>>, String>,
     },
-    /// A unary call whose body was parsed and whose user has no permission. It is rejected after
-    /// the checks of rows 1 to 6.
+    /// A parsed unary call whose user lacks the permission. It is rejected after the checks that
+    /// the node has started and the connection is registered.
     Denied { conn: ConnKey, stream: u32, kind: Kind, denial: Denial },
     /// The next call creates a long-lived subscription
     /// ([`crate::home::requests::creates_subscription`]) for this authenticated user.
@@ -85,7 +85,7 @@ pub enum Message<'a> {
     Publisher { conn: ConnKey, user: &'a Subject },
     /// A request that the driver handles itself. It keeps the connection alive.
     Activity { conn: ConnKey },
-    /// The client uses a service of generic gRPC tools, which needs no setup.
+    /// The client uses a generic gRPC service, such as health checking, which needs no setup.
     WithoutSetup { conn: ConnKey },
     /// `ServerCheckRequest`, which needs no setup.
     ServerCheck { conn: ConnKey, stream: u32 },
@@ -134,8 +134,8 @@ pub enum CoreRequest {
     Withdraw { waiter: Waiter, service: ServiceKey },
     /// Marks this connection's publication of the service for retention. Mandatory.
     Retain { conn: ConnKey, service: ServiceKey, reason: RetainReason },
-    /// Deregisters an address that this connection does not publish: its client may have done so on
-    /// an earlier connection.
+    /// Deregisters an address that this connection does not publish, but that its client may have
+    /// registered on an earlier connection.
     Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
     /// Reads the current state, filtered.
     Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
@@ -144,7 +144,7 @@ pub enum CoreRequest {
     Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter> },
     /// The home core has no subscriber of the service left. Mandatory.
     Uninterested { service: ServiceKey },
-    /// The same call as in `ApiCall`, made by a gRPC request. The reply is `Response`.
+    /// Executes a read-only call on behalf of a gRPC request. The reply is `Response`.
     Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseEncoder },
     /// To the directory core: starts a fuzzy watch.
     Watch { waiter: Waiter, watch: Box<Watch> },
@@ -216,7 +216,7 @@ pub enum CoreReply {
     },
     /// The response to an `ApiCall`.
     ApiReply { waiter: Waiter, result: result::CallResult },
-    /// A [`CoreRequest`] without a client to respond to was executed.
+    /// Acknowledges a [`CoreRequest`] that has no client to respond to.
     Confirmed,
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the
     /// next message, or it would miss a change.
@@ -246,8 +246,8 @@ pub enum CoreReply {
 }
 
 impl CoreReply {
-    /// Whether it is a response to a [`CoreRequest`]. Other messages wait at the sender until the
-    /// queue has capacity.
+    /// Returns true for a response to a [`CoreRequest`]. Other messages wait at the sender until
+    /// the queue has capacity.
     pub fn is_response(&self) -> bool {
         !matches!(
             self,

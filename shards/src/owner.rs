@@ -1,5 +1,5 @@
-//! The owner side of a shard: services, what clients publish, and which home cores must be
-//! notified. Also the directory side, for the namespaces whose names this core keeps.
+//! The owner side of a shard: services, their publications, and the home cores to notify. It also
+//! acts as the directory of the namespaces assigned to this core.
 //!
 //! * Each request has exactly one response: [`OwnerState::handle`] returns it, so no path can
 //!   forget it.
@@ -115,18 +115,18 @@ pub struct OwnerState {
     proposals: Proposals,
     heartbeats: Heartbeats,
     health: HealthChecks,
-    /// `None` on a standalone node.
+    /// Replication to other nodes; `None` on a standalone node.
     distro: Option<Distro>,
     retention: Retention,
     pollers: Pollers,
     pub(crate) list_readers: ListReaders,
-    /// The node is stopping: clients cannot send heartbeats any more, so no instance expires.
+    /// True during shutdown, when clients cannot send heartbeats, so no instance expires.
     stopping: bool,
 }
 
 impl OwnerState {
-    /// `seed` makes the hash tables unpredictable. The same seed and the same requests give the
-    /// same behaviour.
+    /// `seed` randomizes the hash tables. The behaviour is deterministic for a given seed and
+    /// sequence of requests.
     pub fn new(core: Core, map: CoreMap, seed: u64, rules: NamingSettings) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
         let env = Environment::new(core, map, hasher.clone(), rules);
@@ -325,8 +325,8 @@ impl OwnerState {
         Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
     }
 
-    /// Forwards the call if another node is responsible for its client; the reply then follows
-    /// later. Returns whether it did.
+    /// Forwards the call if another node is responsible for its client. Returns true if it was
+    /// forwarded; the reply then follows later.
     pub fn forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
         self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
     }
@@ -373,7 +373,7 @@ impl OwnerState {
             || self.list_readers.is_due()
     }
 
-    /// Whether polling clients must be notified.
+    /// Returns true if polling clients must be notified.
     fn pollers_pending(&self) -> bool {
         let waits = self.pollers.pending() || self.services.has_polled();
         waits && !self.stopping && self.env.is_push_enabled()
@@ -394,7 +394,7 @@ impl OwnerState {
         self.services.clean(now, &self.env, |id, service| self.log.expire(now, id, service));
     }
 
-    /// Handles timers that are due, a bounded number at a time. True if something changed.
+    /// Handles a bounded number of due timers. Returns true if any state changed.
     pub fn handle_timers(&mut self, now: Now) -> bool {
         if self.stopping {
             return false;
@@ -422,7 +422,7 @@ impl OwnerState {
         changed
     }
 
-    /// Runs the health checks. True if something was proposed.
+    /// Runs the health checks. Returns true if a command was proposed.
     pub fn check(&mut self, now: Now, effects: &mut Effects) -> bool {
         let Self { env, wheel, services, proposals, .. } = self;
         !self.stopping && self.health.check(now, env, wheel, services, proposals, effects)
@@ -441,7 +441,7 @@ impl OwnerState {
         self.pollers.acknowledged(from, number, run_time_ms, &mut self.wheel);
     }
 
-    /// When [`Self::handle_timers`] or [`Self::check`] has something to do, in `tick_ms`.
+    /// The next tick time at which [`Self::handle_timers`] or [`Self::check`] has work.
     pub fn next_deadline(&self) -> Option<u64> {
         if self.stopping {
             return None;
@@ -450,18 +450,18 @@ impl OwnerState {
         [next, self.health.next_check(&self.env)].into_iter().flatten().min()
     }
 
-    /// Whether [`Self::handle_timers`] left timers that are due.
+    /// Returns true if [`Self::handle_timers`] left due timers for its next call.
     pub fn is_late(&self, now: Now) -> bool {
         !self.stopping && self.wheel.is_due(self.env.run_time_ms(now))
     }
 
-    /// The node is stopping: clients cannot send heartbeats any more, and nothing is pushed.
+    /// Begins the shutdown: stops instance expiry, health checks and UDP pushes.
     pub fn stop(&mut self) {
         self.stopping = true;
         self.health.stop();
     }
 
-    /// The process did not run for `gap_ms`. For that time, the node was isolated.
+    /// Records a process stall of `gap_ms`, during which the node counts as isolated.
     pub fn stalled(&mut self, now: Now, gap_ms: u64) {
         self.env.stalled_ms += gap_ms;
         if self.distro.is_some() {
@@ -506,7 +506,7 @@ impl OwnerState {
         self.health.checks()
     }
 
-    /// Whether another node checks the persistent instance at this address.
+    /// Returns true if another node checks the persistent instance at this address.
     pub(crate) fn is_checked_elsewhere(&self, ip: &str, port: i32) -> bool {
         self.env.members.as_ref().is_some_and(|members| members.remote_owner(ip, port).is_some())
     }
@@ -515,12 +515,10 @@ impl OwnerState {
         &self.pollers
     }
 
-    /// For the metrics.
     pub fn check_counters(&self) -> CheckCounters {
         self.checks().counters()
     }
 
-    /// For the metrics.
     pub fn counts(&self) -> ServiceCounts {
         let (timed_out, expired) = self.heartbeats.timeouts();
         ServiceCounts {

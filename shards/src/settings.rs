@@ -4,7 +4,7 @@ use crate::config;
 use crate::limits::{PUSH_WINDOW, PushWindowLimits, QueueLimits, STORM_ARRIVALS_PER_WINDOW};
 use crate::naming::rules::NamingSettings;
 
-/// The defaults are those of Nacos (`ops.md` 3). Times in milliseconds.
+/// Settings of a shard. The defaults are those of Nacos (`ops.md` 3). Times are in milliseconds.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// `nacre.connection.idle-ms`: after this idle time a client gets a detection request.
@@ -23,22 +23,22 @@ pub struct Settings {
     pub push_coalesce_ms: u32,
     /// Paces the fan-out of large lists and configs. The simulation uses a small window.
     pub push_window: PushWindowLimits,
-    /// Setups on one core per [`crate::limits::STORM_WINDOW_MS`] that count as a reconnect storm if
-    /// they continue. 0: there is always a storm.
+    /// The number of setups on one core per [`crate::limits::STORM_WINDOW_MS`] that, if sustained,
+    /// counts as a reconnect storm. 0 means a permanent storm.
     pub storm_arrivals: u64,
     /// `nacos.naming.push.pushTaskTimeout`: a push has failed if it is not acknowledged in this
     /// time.
     pub push_timeout_ms: u32,
-    /// `nacos.naming.push.pushTaskRetryDelay`: from a failed push to its retry.
+    /// `nacos.naming.push.pushTaskRetryDelay`: the delay before a failed push is retried.
     pub push_retry_ms: u32,
-    /// From the request to reconnect elsewhere (the server is stopping) to closing the connection.
+    /// At shutdown, the time between redirecting a client and closing its connection.
     pub stop_ms: u32,
-    /// Whether there are other nodes, to which ephemeral instances are sent.
+    /// True in a cluster, where ephemeral instances are replicated to other nodes.
     pub has_peers: bool,
-    /// Whether clients can get configs elsewhere before this node has them: in a cluster, or with
+    /// True if clients can get configs elsewhere before this node has them: in a cluster, or with
     /// an external database.
     pub configs_may_lag: bool,
-    /// Whether the abilities of the AI registry are announced.
+    /// True if the abilities of the AI registry are announced to clients.
     pub has_ai: bool,
     pub naming: NamingSettings,
     pub config: config::rules::ConfigSettings,
@@ -65,7 +65,7 @@ pub enum PlantedBug {
     /// The response to a subscription updates the client's record even if the client has
     /// unsubscribed meanwhile.
     LateAnswerSubscribes,
-    /// A push in flight is taken to cover a change that came after it.
+    /// A push in flight is wrongly treated as covering a later change.
     PushInFlightCovers,
     /// Changes are not sent to one of the other nodes; only comparing digests brings them there.
     DeltaIsDropped,
@@ -128,13 +128,13 @@ impl PlantedBug {
 }
 
 impl Settings {
-    /// Whether this bug is switched on. Never outside of test builds.
+    /// Returns true if this planted bug is switched on.
     #[cfg(any(test, feature = "sim"))]
     pub(crate) fn has_bug(&self, bug: PlantedBug) -> bool {
         self.planted == Some(bug)
     }
 
-    /// Whether this bug is switched on. Never outside of test builds.
+    /// Returns false: planted bugs exist only in test builds.
     #[cfg(not(any(test, feature = "sim")))]
     pub(crate) const fn has_bug(&self, _: PlantedBug) -> bool {
         false

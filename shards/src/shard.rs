@@ -1,9 +1,10 @@
 //! The state of one core. It has two sides: home (its connections, subscriptions and listeners) and
 //! owner (the services it holds).
 //!
-//! State changes only in [`Shard::handle`], [`Shard::drain`] and [`Shard::tick`]. They take the
-//! time as an argument, never wait, and return what is to be done as [`Effects`], which must be
-//! executed in order. Core requests to this same core are handled in order before the call returns.
+//! State changes only in [`Shard::handle`], [`Shard::drain`], [`Shard::tick`] and
+//! [`Shard::stalled`]. They take the time as an argument and never wait. All but `stalled` append
+//! to [`Effects`], which must be executed in order. Core requests to this same core are handled in
+//! order before the call returns.
 
 use crate::budget::usage::Ledger;
 use crate::config::function_mode::FunctionMode;
@@ -53,10 +54,10 @@ pub struct Shard {
     core: Core,
     home: HomeState,
     owner: OwnerState,
-    /// Sends what only the Raft core sends: config changes and responses to proposals.
+    /// Sends the messages of the Raft core: config changes and responses to proposals.
     notifier: CoreNotifier,
     local: VecDeque<CoreRequest>,
-    /// Set when changes found a queue full at the last drain: the time of that drain.
+    /// The time of the last drain, if its changes found a queue full.
     blocked_at: Option<u64>,
     owner_tick: u64,
     stalled_ms: u64,
@@ -113,7 +114,7 @@ impl Shard {
         self.home.cx.latency.turn_us = turn_us as u32;
     }
 
-    /// The change whose push the last message acknowledged, if it did.
+    /// Takes the push delivery that the last message acknowledged, if any.
     pub fn take_delivery(&mut self) -> Option<Delivery> {
         self.home.cx.latency.delivery.take()
     }
@@ -221,7 +222,7 @@ impl Shard {
         self.turn(now, effects, |home, _, turn| home.tick(turn));
     }
 
-    /// Whether timers are due that the last [`Shard::tick`] left for the next one.
+    /// Returns true if the last [`Shard::tick`] left due timers for the next one.
     pub fn is_late(&self, now: Now) -> bool {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
         self.home.is_late(run_time_ms) || self.owner.is_late(now)
@@ -235,7 +236,7 @@ impl Shard {
         self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS;
     }
 
-    /// When [`Shard::tick`] or [`Shard::drain`] next has something to do, in `tick_ms`.
+    /// The next tick time at which [`Shard::tick`] or [`Shard::drain`] has work.
     pub fn next_wake(&self) -> Option<u64> {
         let home =
             self.home.cx.env.wheel.next_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
@@ -244,12 +245,12 @@ impl Shard {
         [home, blocked, timers, Some(self.owner_tick)].into_iter().flatten().min()
     }
 
-    /// Whether [`Shard::drain`] has something to do now, without further input.
+    /// Returns true if [`Shard::drain`] has work now, without further input.
     pub fn has_work(&self) -> bool {
         self.home.has_work() || (self.sender_pending() && self.blocked_at.is_none())
     }
 
-    /// Whether more than `count` pushes and notifications are waiting to be sent.
+    /// Returns true if more than `count` pushes and notifications are waiting to be sent.
     pub fn has_more_pushes_than(&self, count: usize) -> bool {
         self.home.pushes_waiting(count) > count
     }
@@ -258,13 +259,13 @@ impl Shard {
         self.owner.pending() || self.notifier.has_pending()
     }
 
-    /// Whether the node has finished starting. Until then every unary call fails with errorCode 300
-    /// (`grpc-protocol.md` 4, row 1), including calls that never reach the shard.
+    /// Returns true once the node has finished starting. Until then every unary call fails with
+    /// errorCode 300 (`grpc-protocol.md` 4), including calls that never reach the shard.
     pub fn started(&self) -> bool {
         self.home.cx.env.phase != Phase::Starting
     }
 
-    /// Whether the node serves: it has started and is not stopping.
+    /// Returns true if the node has started and is not stopping.
     pub fn serves(&self) -> bool {
         self.home.cx.env.phase == Phase::Serving
     }
@@ -278,7 +279,7 @@ impl Shard {
         self.home.cx.conns.get(conn).map(|connection| connection.peer_ip())
     }
 
-    /// Whether a connection has completed its setup.
+    /// Returns true if the connection has completed its setup.
     pub fn is_registered(&self, conn: ConnKey) -> bool {
         let stage = self.home.cx.conns.get(conn).map(|connection| connection.stage);
         stage == Some(crate::home::conns::connection::Stage::Registered)
@@ -316,7 +317,7 @@ impl Shard {
         self.local.shrink_to(RETAINED_CAPACITY);
     }
 
-    /// Sends what the owner side has put into [`Shard::sent`].
+    /// Sends the effects that the owner side has put into [`Shard::sent`].
     fn flush_sent(&mut self, now: Now, effects: &mut Effects) {
         let mut sent = std::mem::take(&mut self.sent);
         self.turn(now, effects, |home, _, turn| {
@@ -518,7 +519,7 @@ fn inspect(
         Inspection::Events(_)
         | Inspection::CancelEvents
         | Inspection::ListChange { .. }
-        | Inspection::CancelListChange => unreachable!("answered by `inspected`"),
+        | Inspection::CancelListChange => unreachable!("handled by the caller"),
     };
     CoreReply::ApiReply { waiter, result: CallResult::InspectionReply(Box::new(reply)) }
 }

@@ -31,7 +31,7 @@ use world::World;
 #[derive(Debug)]
 pub struct Failure {
     pub seed: u64,
-    /// The test target that replays it.
+    /// The test target that replays the failure.
     pub test: &'static str,
     pub text: String,
     /// Everything that happened, if the run was a replay.

@@ -1,5 +1,5 @@
-//! Requests of clients: checked in the order of Nacos, and turned into calls and commands. Pure
-//! functions on the home core.
+//! Validates client requests in the same order as Nacos, and turns them into calls and commands.
+//! These are pure functions that run on the home core.
 
 pub mod batch;
 pub mod call;

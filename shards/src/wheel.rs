@@ -8,12 +8,12 @@
 
 use std::{mem, vec};
 
-/// The record to check.
+/// Identifies the record to check when a timer entry expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Timer {
     /// The connection in this slot: setup, idleness, detection, congestion, stop.
     Connection(u32),
-    /// The connection in this slot, whose token was rejected: time to make it reconnect.
+    /// The forced reconnect of the connection in this slot, whose token was rejected.
     Rejected(u32),
     /// The subscription with this index: ack, coalescing, retry.
     Subscription(u32),
@@ -35,16 +35,18 @@ pub enum Timer {
     Poll(u32),
     /// Config fuzzy watch messages of the connection in this slot.
     ConfigFuzzy(u32),
-    /// The metrics queries of operators: the one that times out next.
+    /// The next timeout of an operator's client metrics query.
     ClientQueries,
-    /// The verification round with this number: responses stop waiting for it.
+    /// The timeout of the verification round with this number, after which responses stop waiting
+    /// for it.
     Verification(u32),
 }
 
 /// The low bits of a tick of the wheel. Compared for equality only.
 pub type Tick = u32;
 
-/// No valid entry. (The real tick with this value, after 2 years, is moved by one.)
+/// Marks a record without a valid entry. A real tick with this value, reached after 2 years, is
+/// moved by one.
 pub const NO_TICK: Tick = u32::MAX;
 
 /// Milliseconds in a bucket: deadlines are noticed at most this late. The shortest one is
@@ -98,7 +100,7 @@ impl Wheel {
         tick as Tick
     }
 
-    /// Whether the entry at `tick` expires early enough for `deadline_ms`.
+    /// Returns true if the entry at `tick` expires early enough for `deadline_ms`.
     pub fn covers(&self, tick: Tick, deadline_ms: u64) -> bool {
         let ahead = tick.wrapping_sub(self.position as Tick);
         tick != NO_TICK
@@ -128,13 +130,13 @@ impl Wheel {
         }
     }
 
-    /// When the next entry expires.
+    /// The expiry time of the next entry.
     pub fn next_ms(&self) -> Option<u64> {
         let open = (!self.current.as_slice().is_empty()).then_some(self.current_tick);
         open.or_else(|| self.next_occupied()).map(|tick| tick * BUCKET_MS)
     }
 
-    /// Whether [`Wheel::next_due`] returns an entry now.
+    /// Returns true if [`Wheel::next_due`] would return an entry now.
     pub fn is_due(&self, now_ms: u64) -> bool {
         self.next_ms().is_some_and(|at_ms| at_ms <= now_ms)
     }
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn fires_never_early_and_at_most_a_bucket_late() {
+    fn timer_fires_never_early_and_at_most_one_bucket_late() {
         let mut wheel = Wheel::default();
         wheel.insert(500, Timer::Subscription(1));
         assert_eq!(wheel.next_ms(), Some(512));
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn past_deadline_fires_at_next_tick_and_none_is_lost_in_a_long_gap() {
+    fn overdue_timers_all_fire_in_order_after_a_long_gap() {
         let mut wheel = Wheel::default();
         assert_eq!(due(&mut wheel, 1_000_000), []);
         wheel.insert(5, Timer::Fuzzy(1));
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_checks_whether_entry_fires_in_time() {
+    fn entry_covers_only_deadlines_at_or_after_its_tick() {
         let mut wheel = Wheel::default();
         let tick = wheel.insert(5_000, Timer::Subscription(0));
         assert!(wheel.covers(tick, 5_000));

@@ -16,7 +16,7 @@ pub const ROLE_ADMIN: &str = "ROLE_ADMIN";
 
 pub const FIRST_ADMINISTRATOR: &str = "nacos";
 
-/// A text that must not appear in logs: a password hash or a key. `Debug` hides it.
+/// A password hash or key that must not appear in logs. `Debug` hides it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Secret<'a>(pub &'a str);
 
@@ -28,7 +28,8 @@ impl fmt::Debug for Secret<'_> {
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
-    /// The bcrypt hash of the password. Any other text if the user has no local password.
+    /// The bcrypt hash of the password, or a non-bcrypt placeholder if the user has no local
+    /// password.
     pub hash: PasswordHash,
     /// Sorted, without duplicates.
     pub roles: Vec<Arc<str>>,
@@ -83,7 +84,6 @@ impl PermissionAction {
         }
     }
 
-    /// Whether this includes an action.
     pub const fn includes(self, action: Action) -> bool {
         let bit = match action {
             Action::Read => PermissionAction::Read as u8,
@@ -99,11 +99,11 @@ pub struct Identities {
     /// Increases with every published change. Results derived from an older table are invalid.
     epoch: u64,
     pub(crate) users: BTreeMap<Arc<str>, Arc<User>>,
-    /// By role.
+    /// Permissions by role name.
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
     /// The key that signs tokens if none is configured. Generated once for the whole cluster.
     pub(crate) signing_key: Option<SigningKey>,
-    /// Only in the published table.
+    /// Private AI resources; filled in only in the published table.
     private: Arc<PrivateConfigs>,
 }
 
@@ -158,7 +158,7 @@ impl Identities {
         self.users.iter().map(|(name, user)| (&**name, &**user))
     }
 
-    /// (role, user), in the order of users.
+    /// Iterates over (role, user) pairs, ordered by user.
     pub fn roles(&self) -> impl Iterator<Item = (&str, &str)> {
         let role_pairs = |(name, user): (_, _)| {
             let (name, user): (&Arc<str>, &Arc<User>) = (name, user);
@@ -167,7 +167,7 @@ impl Identities {
         self.users.iter().flat_map(role_pairs)
     }
 
-    /// (role, resource, action), in the order of roles.
+    /// Iterates over (role, resource, action) triples, ordered by role.
     pub fn permissions(&self) -> impl Iterator<Item = (&str, &str, PermissionAction)> {
         self.permissions.iter().flat_map(|(role, rows)| {
             rows.iter().map(move |row| (&**role, row.pattern.stored(), row.action))
@@ -184,9 +184,8 @@ impl Identities {
         })
     }
 
-    /// Decides whether a user may do this (`auth.md` 3.3). An unknown or revoked user has no
-    /// permission. Costs one look-up for each role and one comparison for each
-    /// permission.
+    /// Decides whether a user may perform `action` on `resource` (`auth.md` 3.3). Unknown and
+    /// revoked users are denied. Costs one lookup per role and one comparison per permission.
     pub fn decide(
         &self,
         subject: &Subject,
@@ -228,13 +227,12 @@ impl Identities {
             .filter(|_| !self.is_administrator(subject))
     }
 
-    /// Whether a user has all permissions.
     pub fn is_administrator(&self, subject: &Subject) -> bool {
         self.roles_of(subject).any(|role| role == ROLE_ADMIN)
     }
 
-    /// The user's roles: the stored ones, then those from the identity provider. A revoked subject
-    /// has no stored roles, so every decision for it is a denial, on whatever path.
+    /// Iterates over the user's stored roles, then those from the identity provider. A revoked
+    /// subject has no stored roles, so it is denied on every code path.
     pub fn roles_of<'a>(&'a self, subject: &'a Subject) -> impl Iterator<Item = &'a str> {
         let user = self.users.get(&*subject.name);
         let is_current =
@@ -259,7 +257,7 @@ pub struct UserPermissions {
 }
 
 impl UserPermissions {
-    /// The epoch of the table it was derived from.
+    /// The epoch of the table that these permissions were derived from.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -282,17 +280,16 @@ impl UserPermissions {
         rows.filter(may_cover).map(|row| (row.pattern.stored(), row.action))
     }
 
-    /// Whether the user has all permissions.
     pub fn is_administrator(&self) -> bool {
         self.is_administrator
     }
 
-    /// Whether the user may be able to read something in this namespace.
+    /// Returns true if some permission could allow a read in this namespace.
     pub fn may_read_in(&self, namespace: &str) -> bool {
         self.may_act_in(Action::Read, namespace)
     }
 
-    /// Whether the user may have this permission for something in this namespace.
+    /// Returns true if some permission could allow `action` in this namespace.
     pub fn may_act_in(&self, action: Action, namespace: &str) -> bool {
         self.is_administrator
             || self.in_namespace(namespace).any(|(_, granted)| granted.includes(action))
@@ -330,7 +327,7 @@ impl SharedIdentities {
         self.0.load()
     }
 
-    /// The current table, for use across waits.
+    /// Returns the current table as an `Arc` that may be held across await points.
     pub fn load_full(&self) -> Arc<Identities> {
         self.0.load_full()
     }

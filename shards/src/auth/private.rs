@@ -6,7 +6,7 @@ use crate::key::{ConfigName, PUBLIC};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Some data IDs of a group.
+/// Selects data IDs within a group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DataIds {
     All,
@@ -82,7 +82,8 @@ impl PrivateConfigs {
 }
 
 fn hides(claims: &Claims, (kind, group, name): (ResourceKind, &str, &str), user: &str) -> bool {
-    // The service names of a group are paged by position, so they cannot be filtered.
+    // Treat a service listing as covering every claim: names are paged by position and cannot be
+    // filtered.
     let is_list = kind == ResourceKind::Naming && (name.is_empty() || name.contains('*'));
     let is_foreign = |claim: &Arc<Claim>| {
         claim.kind == kind && *claim.owner != *user && (is_list || claim.data_ids.contains(name))

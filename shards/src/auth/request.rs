@@ -1,4 +1,4 @@
-//! The resources that the members of gRPC requests name (`grpc-protocol.md` 9.1).
+//! Derives the resources to authorize from the fields of gRPC requests (`grpc-protocol.md` 9.1).
 
 use super::resource::{Action, Resource, ResourceKind};
 use nacre_proto::text::Text;
@@ -6,7 +6,7 @@ use nacre_proto::text::Text;
 /// Separates the parts of a fuzzy watch's pattern.
 const PATTERN_SEPARATOR: &str = ">>";
 
-/// The permission for a service; an absent name stands for the whole group.
+/// Returns the permission required for a service; an absent name means the whole group.
 pub(crate) fn naming<'a>(
     action: Action,
     namespace: &'a Option<Text<'_>>,
@@ -17,7 +17,7 @@ pub(crate) fn naming<'a>(
     Some((action, Resource::Item { namespace, group, kind: ResourceKind::Naming, name }))
 }
 
-/// The permission for a config.
+/// Returns the permission required for a config.
 pub(crate) fn config<'a>(
     action: Action,
     tenant: &'a Option<Text<'_>>,
@@ -36,8 +36,8 @@ pub(crate) fn config_resource<'a>(
     Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
-/// Everything that the pattern `namespace>>group>>name` can match. A part with a star counts as
-/// all.
+/// Returns the resource covering everything that `namespace>>group>>name` can match. A part with
+/// `*` counts as all.
 pub(crate) fn watched(pattern: &str, kind: ResourceKind) -> Resource<'_> {
     let mut parts = pattern.splitn(3, PATTERN_SEPARATOR);
     let mut part = || parts.next().unwrap_or_default();

@@ -37,14 +37,13 @@ pub enum Resource<'a> {
     Named(&'a str),
 }
 
-/// Resources for administrators only, whatever permissions a user has.
+/// Resources with this prefix are for administrators only, regardless of permissions.
 const CONSOLE_PREFIX: &str = "console/";
 
 /// Stands for all groups or names.
 const ALL: &str = "*";
 
 impl Resource<'_> {
-    /// Whether only administrators may access it.
     pub fn is_for_administrators(&self) -> bool {
         matches!(self, Resource::Named(name) if name.starts_with(CONSOLE_PREFIX))
     }
@@ -74,13 +73,13 @@ impl Pattern {
         if self.legacy { &self.text[PUBLIC.len()..] } else { &self.text }
     }
 
-    /// Whether both are the same text, apart from the spelling of the default namespace.
+    /// Returns true if both patterns are equal, ignoring the spelling of the default namespace.
     pub fn is_equivalent(&self, other: &Self) -> bool {
         self.text == other.text
     }
 
-    /// Whether it covers the whole resource. Does not allocate. Takes some 30 ns for ordinary
-    /// texts; at worst, the time grows with the product of the two lengths.
+    /// Returns true if the pattern covers the whole resource. Does not allocate. Takes about 30 ns
+    /// typically; the worst case is the product of the two lengths.
     pub fn covers(&self, resource: &Resource<'_>) -> bool {
         match *resource {
             Resource::Named(name) => glob(self.text.as_bytes(), &Segments::new(&[name])),
@@ -102,7 +101,7 @@ impl Pattern {
         }
     }
 
-    /// Whether it may cover anything in this namespace.
+    /// Returns true if the pattern could cover any resource in this namespace.
     pub fn may_cover_namespace(&self, namespace: &str) -> bool {
         let (pattern, parts) = (self.text.as_bytes(), [or_if_blank(namespace, PUBLIC), ":"]);
         match self.colons {
@@ -133,7 +132,7 @@ fn or_if_blank<'a>(text: &'a str, default: &'a str) -> &'a str {
     if text.trim().is_empty() { default } else { text }
 }
 
-/// A text in parts, compared as one text without joining them.
+/// A string split into parts, matched as if concatenated.
 struct Segments<'a> {
     parts: &'a [&'a str],
     /// Indexes of parts whose colons do not count as separators. An index beyond the parts has no
@@ -167,8 +166,8 @@ fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
         return true;
     }
     let (mut at, mut reached) = (0, 0);
-    // After a star: the position behind it in the pattern, and how much of the text is matched with
-    // it.
+    // Backtracking point: the pattern position after the last `*`, and the text position matched so
+    // far.
     let mut retry: Option<(usize, usize)> = None;
     while let Some(byte) = text.at(reached) {
         match pattern.get(at) {
@@ -196,24 +195,24 @@ fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
     pattern[at.min(pattern.len())..].iter().all(|byte| *byte == b'*')
 }
 
-/// A service as a resource of permissions.
+/// Returns the authorization resource of a service.
 pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());
     Resource::Item { namespace, group, kind: ResourceKind::Naming, name }
 }
 
-/// A lock as a resource of permissions. Locks have no namespace or group, so they count as part of
-/// the default ones.
+/// Returns the authorization resource of a lock. Locks have no namespace or group, so they use the
+/// default ones.
 pub fn for_lock(name: &str) -> Resource<'_> {
     Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: ResourceKind::Lock, name }
 }
 
-/// An entry of the AI registry as a resource of permissions.
+/// Returns the authorization resource of an AI registry entry.
 pub fn for_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group: DEFAULT_GROUP, kind: ResourceKind::Ai, name }
 }
 
-/// A config as a resource of permissions.
+/// Returns the authorization resource of a config.
 pub fn for_config(key: &ConfigKey) -> Resource<'_> {
     let config = key.name();
     let (namespace, group, name) = (config.namespace, config.group, config.data_id);

@@ -9,13 +9,13 @@ pub struct Subject {
     pub name: Box<str>,
     /// Empty for local users.
     pub roles: Box<[Box<str>]>,
-    /// The stored credential at the time of authentication. The subject is revoked once the table
-    /// has another one. `None` for users of an identity provider, and for look-ups by name.
+    /// Fingerprint of the password hash at authentication time. The subject is revoked once the
+    /// stored hash differs. `None` for users of an identity provider and for lookups by name.
     pub credential: Option<Fingerprint>,
 }
 
 impl From<&str> for Subject {
-    /// Whichever user has this name, without roles from an identity provider.
+    /// Creates a subject by name only, without a credential or identity provider roles.
     fn from(name: &str) -> Self {
         Self { name: name.into(), roles: Box::default(), credential: None }
     }

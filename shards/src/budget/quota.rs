@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 /// The namespace in which the AI registry tracks the endpoints of HTTP clients.
 pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
 
-/// In that namespace, the group of the leases on endpoints is this prefix and the endpoints'
-/// namespace.
+/// Group prefix of endpoint leases in [`AI_CLIENTS_NAMESPACE`]; the endpoints' namespace follows
+/// it.
 pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 
-/// The account of a service's ephemeral instances. Leases have one for each namespace, with the
-/// quota of that namespace.
+/// Returns the quota account for a service's ephemeral instances: its namespace, or for leases a
+/// separate account per endpoint namespace, with that namespace's quota.
 pub fn account(key: &ServiceKey) -> &str {
     let is_lease =
         key.namespace() == AI_CLIENTS_NAMESPACE && key.group().starts_with(LEASE_GROUP_PREFIX);
@@ -21,9 +21,9 @@ pub fn account(key: &ServiceKey) -> &str {
 /// The limit of one resource in each namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Quota {
-    /// For namespaces without an entry; `None` is unlimited.
+    /// Limit for namespaces without an entry; `None` is unlimited.
     pub default: Option<u64>,
-    /// `None` is unlimited.
+    /// Per-namespace limits; `None` is unlimited.
     pub by_namespace: BTreeMap<Box<str>, Option<u64>>,
 }
 
@@ -31,7 +31,8 @@ impl Quota {
     /// The limit of a namespace or an [`account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
-        // All namespaces share the index of clients. Each entry has a lease, which bounds it.
+        // The AI client index is shared by all namespaces and bounded by its leases, so the default
+        // quota does not apply to it.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);
         self.by_namespace.get(namespace).copied().unwrap_or(default)
     }

@@ -1,4 +1,4 @@
-//! What each namespace uses.
+//! Resource usage accounting per namespace.
 //!
 //! Each core and the replicated state have a [`Ledger`] with one account for each namespace.
 //! An account has one writer, so cores do not contend. Readers add up a namespace's accounts, which
@@ -13,7 +13,7 @@ use std::ops::{Add, Neg, Sub};
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
-/// Adding an account copies its bucket.
+/// Number of hash buckets for accounts. Adding an account copies only its bucket.
 const BUCKETS: usize = 256;
 
 /// A ledger updates the shared total in steps of this many bytes.
@@ -45,12 +45,12 @@ impl Amount {
         Self { watches, ..Self::default() }
     }
 
-    /// The estimated memory.
+    /// The estimated memory in bytes.
     pub fn bytes(self) -> i64 {
         self.stored_bytes + self.instance_bytes
     }
 
-    /// Without the fields that decrease.
+    /// Returns this amount with negative fields clamped to zero.
     pub fn increase(self) -> Self {
         Self::from_fields(self.fields().map(|field| field.max(0)))
     }
@@ -126,7 +126,7 @@ impl Default for Usage {
 }
 
 impl Usage {
-    /// What a namespace uses on this node.
+    /// Returns a namespace's total usage on this node.
     pub fn get(&self, namespace: &str) -> Amount {
         let bucket = self.bucket(namespace).load();
         let accounts = bucket.iter().filter_map(Weak::upgrade);
@@ -166,7 +166,7 @@ impl Ledger {
         Self { usage, accounts: HashMap::default(), unreported_bytes: 0, has_empty: false }
     }
 
-    /// Whether its accounts are part of `usage`.
+    /// Returns true if this ledger reports to `usage`.
     pub fn belongs_to(&self, usage: &Arc<Usage>) -> bool {
         Arc::ptr_eq(&self.usage, usage)
     }

@@ -9,12 +9,12 @@ pub enum Scope {
     Group = 2,
 }
 
-/// The numbers of a quota. 0 stands for the default of the settings.
+/// The limits of one namespace or group. 0 means the default from the settings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CapacityLimits {
-    /// Number of configs.
+    /// Maximum number of configs.
     pub quota: u32,
-    /// Bytes of one content.
+    /// Maximum size of one config's content.
     pub content_bytes: u32,
     pub aggregate_count: u32,
     pub aggregate_bytes: u32,
@@ -28,7 +28,7 @@ pub struct Capacity {
     pub modified_ms: u64,
 }
 
-/// All quotas.
+/// The capacity records of all namespaces and groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Capacities(BTreeMap<(Scope, Box<str>), Capacity>);
 

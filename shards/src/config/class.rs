@@ -1,4 +1,4 @@
-//! The class of a config: whether it is a user's, or belongs to the AI registry.
+//! Classifies configs as user configs or as part of the AI registry.
 
 /// The groups of the AI registry's records and contents.
 pub const AI_RECORD_GROUP: &str = "nacre-ai-record";
@@ -10,8 +10,8 @@ pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
 /// The groups of internal configs, sorted.
 pub const INTERNAL_GROUPS: [&str; 2] = [AI_CONTENT_GROUP, AI_RECORD_GROUP];
 
-/// Prefixes of the groups whose names encode a resource, sorted. They are narrower than those that
-/// Nacos hides, so that a group such as `skill_tree` remains a user's.
+/// Sorted prefixes of the groups whose names encode an AI resource. They are narrower than those
+/// that Nacos hides, so that a group such as `skill_tree` stays a user group.
 pub const ENCODED_GROUPS: [&str; 6] = [
     "agentspec__enc.",
     "agentspec__sha256.",
@@ -35,8 +35,8 @@ pub enum ConfigClass {
 }
 
 impl ConfigClass {
-    /// Classifies a config by its key alone. The configs of agent cards count as a user's, because
-    /// their keys are not distinctive: prefer [`ConfigClass::new`] where the tags are known.
+    /// Classifies a config by its key alone. Agent card configs count as user configs, because
+    /// their keys are not distinctive: prefer [`ConfigClass::new`] if the tags are known.
     pub fn from_key(group: &str, data_id: &str) -> Self {
         Self::new(group, data_id, "")
     }
@@ -82,7 +82,7 @@ mod tests {
     use super::ConfigClass::{self, Internal, Projection, User};
 
     #[test]
-    fn only_ai_registry_keys_are_not_user_configs() {
+    fn configs_are_classified_by_group_data_id_and_tags() {
         for (group, data_id, tags, class) in [
             ("DEFAULT_GROUP", "app.yaml", "nacos.internal.config=agent", User),
             ("nacre-ai-record", "mcp.orders.json", "", Internal),

@@ -9,7 +9,7 @@ pub const TEXT: &str = "text";
 /// The values of Nacos' `ConfigType`.
 const TYPES: [&str; 8] = ["properties", "xml", "json", TEXT, "html", "yaml", "toml", "unset"];
 
-/// The type to store for the requested one.
+/// Returns the requested config type if Nacos knows it, otherwise `text`.
 pub fn config_type(requested: Option<&str>) -> &str {
     requested.filter(|requested| TYPES.contains(requested)).unwrap_or(TEXT)
 }
@@ -23,9 +23,9 @@ pub struct Details<'a> {
     pub app_name: &'a str,
     /// `config_tags`, separated by commas.
     pub tags: &'a str,
-    /// `desc`.
+    /// Nacos' `desc` attribute.
     pub description: &'a str,
-    /// `use`.
+    /// Nacos' `use` attribute.
     pub usage: &'a str,
     pub effect: &'a str,
     pub schema: &'a str,

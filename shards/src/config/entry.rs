@@ -1,7 +1,7 @@
 //! One config, shared by all cores: immutable, its content already escaped for JSON.
 //!
-//! The escaped content is the only copy in memory. Users that need the original content (history,
-//! the HTTP API) unescape it, which takes about 1 µs per KiB.
+//! The escaped content is the only copy in memory. Callers that need the original (history, the
+//! HTTP API) unescape it, which takes about 1 µs per KiB.
 
 use crate::config::class::ConfigClass;
 use crate::config::details::{Details, PackedDetails};
@@ -90,7 +90,7 @@ impl Variant {
             Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag })
         };
         Self {
-            // Shrunk to its length: a `Vec`'s spare capacity would be kept as long as the config.
+            // Shrink to fit: spare capacity would stay allocated as long as the config exists.
             escaped: Bytes::from(escaped.into_boxed_slice()),
             md5: draft.md5,
             id: draft.id,
@@ -153,7 +153,7 @@ impl Gray {
         }
     }
 
-    /// Decides which clients receive the variant.
+    /// Returns the rule that selects the clients for this variant.
     pub fn rule(&self) -> Rule<'_> {
         let Self { kind, expression, priority, .. } = self;
         Rule { kind: *kind, expression, priority: *priority }

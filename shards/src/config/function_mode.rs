@@ -69,7 +69,7 @@ impl FunctionMode {
         }
     }
 
-    /// The inverse of [`FunctionMode::bits`]. A mode of a later version counts as `All`.
+    /// The inverse of [`FunctionMode::bits`]. Unknown bits from a newer release map to `All`.
     pub fn from_bits(bits: u8) -> Self {
         [Self::Naming, Self::Config]
             .into_iter()
@@ -91,7 +91,6 @@ impl Modules {
         Self { local, peers: AtomicU8::new(0) }
     }
 
-    /// The mode of this node.
     pub fn local(&self) -> FunctionMode {
         self.local
     }
@@ -102,8 +101,8 @@ impl Modules {
         self.peers.store(bits, Ordering::Relaxed);
     }
 
-    /// Whether any member serves the module. Background work is assigned to members regardless of
-    /// their modes, so each does its share as long as this holds.
+    /// Returns true if any member serves the module. Every member then does its share of the
+    /// module's background work, regardless of its own mode.
     pub fn is_active(&self, module: Module) -> bool {
         self.local.serves(module) || self.peers.load(Ordering::Relaxed) & module as u8 != 0
     }

@@ -21,7 +21,7 @@ const TAG_LABEL: &str = "Vipserver-Tag";
 /// SDKs add this prefix to the connection labels that the application sets.
 const APP_LABEL_PREFIX: &str = "app_";
 
-/// What a rule compares. The numbers are stored.
+/// The kind of a gray rule. The discriminants are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RuleKind {
@@ -31,7 +31,7 @@ pub enum RuleKind {
     Tag = 2,
     /// One label of the client has one of the listed values.
     SingleLabel = 3,
-    /// Several such conditions, joined by `&&` and `||`.
+    /// Several label conditions, joined by `&&` and `||`.
     MultiLabel = 4,
 }
 
@@ -102,11 +102,11 @@ pub struct Labels<'a> {
     pub client_ip: &'a str,
     /// Label `Vipserver-Tag`; never blank.
     pub tag: Option<&'a str>,
-    /// `None` for HTTP and the typed API.
+    /// Labels from the gRPC connection setup; `None` for HTTP and the typed API.
     pub connection: Option<ConnectionLabels<'a>>,
 }
 
-/// What an SDK sent when it set up its connection.
+/// The labels that an SDK sent in its connection setup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLabels<'a> {
     pub app_name: &'a str,

@@ -7,7 +7,7 @@ pub const PROMPT_INDEX_GROUP: &str = "nacos-ai-prompt";
 const GROUP_BYTES_MAX: usize = 128;
 pub const DATA_ID_BYTES_MAX: usize = 255;
 
-/// The start of the groups of a type of resource, if their names encode the resource.
+/// Returns the group prefix of a resource kind whose group names encode the resource.
 pub fn group_prefix(kind: &str) -> Option<&'static str> {
     match kind {
         "prompt" => Some("prompt__"),
@@ -39,7 +39,7 @@ pub fn data_id(path: &str) -> String {
     shorten("", if is_plain { path.to_owned() } else { encode(path) }, DATA_ID_BYTES_MAX)
 }
 
-/// `KIND.NAME`: the start of the data IDs of a resource's record and contents.
+/// Returns `KIND.NAME`, the data ID prefix of a resource's record and contents.
 pub fn resource_key(kind: &str, name: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     match name.len() <= 128 && name.bytes().all(is_plain) {

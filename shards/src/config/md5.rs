@@ -10,7 +10,7 @@ pub struct Md5(pub [u8; 16]);
 pub type Hex = [u8; 32];
 
 impl Md5 {
-    /// About 2 µs for a KiB.
+    /// Hashes the content; takes about 2 µs per KiB.
     pub fn digest(content: &str) -> Self {
         Self(Hasher::digest(content.as_bytes()).into())
     }
@@ -35,7 +35,7 @@ impl Md5 {
         self.hex() == text.as_bytes()
     }
 
-    /// Reads what [`Md5::hex`] writes.
+    /// Parses 32 lower-case hex digits.
     pub fn parse(text: &str) -> Option<Self> {
         let text: &Hex = text.as_bytes().try_into().ok()?;
         let mut bytes = [0; 16];
@@ -54,7 +54,7 @@ fn digit(byte: u8) -> Option<u8> {
     }
 }
 
-/// The MD5 as the client sent it; empty if it has no copy.
+/// Formats a client's MD5 as hex; empty if the client has no copy.
 pub(crate) fn md5_string(md5: Option<Md5>) -> String {
     md5.map(Md5::to_hex).unwrap_or_default()
 }

@@ -1,11 +1,10 @@
 //! The sorted names of all formal configs. A page is found without a scan, and a scan of a million
 //! names takes a few hundredths of a second.
 //!
-//! Sorted by namespace, group, dataId, so the configs of a group are contiguous, and so are those
-//! whose dataIds have a common prefix. Names are prefix-compressed in blocks that the writer and
-//! readers share; a change rewrites the affected blocks and the list of blocks. A config takes the
-//! part of its name that differs from the previous one, and two or three bytes; a block takes 48
-//! more.
+//! Names are sorted by namespace, group and dataId, so the configs of a group are contiguous, as
+//! are those with a common dataId prefix. They are prefix-compressed in blocks shared by the writer
+//! and readers; a change rewrites the affected blocks and the block list. Each name costs its
+//! differing suffix plus two or three bytes; each block costs 48 bytes.
 
 use crate::containers::packed::{Cursor, PackedList, Packer};
 use crate::key::{ConfigKey, ConfigName};
@@ -25,7 +24,8 @@ const BLOCK_ITEMS_MIN: usize = 64;
 /// ([`ConfigName::is_valid`]).
 const SEPARATOR: u8 = 0;
 
-/// Appended to a prefix, sorts after all strings with that prefix: UTF-8 never contains this byte.
+/// Appending this byte to a prefix gives an upper bound for all strings with that prefix, because
+/// UTF-8 never contains it.
 const PREFIX_END: u8 = 0xff;
 
 /// The sorted names, immutable for readers. Cloning takes some 50 µs for a million names.
@@ -36,7 +36,7 @@ pub struct Names {
 
 #[derive(Debug, Clone)]
 struct Block {
-    /// Never empty.
+    /// The block's names; never empty.
     names: PackedList,
     items: usize,
     /// Number of names in the blocks before this one.
@@ -48,7 +48,7 @@ fn order(one: ConfigName<'_>, other: ConfigName<'_>) -> Ordering {
     namespaces.then_with(|| one.group.cmp(other.group)).then_with(|| one.data_id.cmp(other.data_id))
 }
 
-/// Replaces `out` by the parts in the format of a block.
+/// Overwrites `out` with the parts, joined by [`SEPARATOR`].
 fn join(out: &mut Vec<u8>, parts: &[&str]) {
     out.clear();
     for (at, part) in parts.iter().enumerate() {
@@ -100,7 +100,7 @@ impl Names {
         self.blocks[at].before + self.blocks[at].names.rank(text)
     }
 
-    /// The range of the names whose joined parts start with these.
+    /// Returns the index range of the names that start with the joined `parts`.
     fn prefix_range(&self, parts: &[&str]) -> Range<usize> {
         let mut text = Vec::new();
         join(&mut text, parts);
@@ -163,7 +163,7 @@ impl Names {
 struct BlockWriter {
     blocks: Vec<Block>,
     open: Packer,
-    /// Number of names after which the block is closed.
+    /// Target number of names; the open block is closed when it is reached.
     items: usize,
 }
 
@@ -244,7 +244,7 @@ fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
 #[derive(Debug)]
 pub struct Scan<'a> {
     cursor: Option<Cursor<'a>>,
-    /// The blocks after that of the cursor.
+    /// The blocks that follow the cursor's block.
     blocks: &'a [Block],
     group_at: usize,
     data_id_at: usize,

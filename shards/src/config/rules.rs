@@ -69,11 +69,11 @@ impl ConfigSettings {
 /// between nodes, but a command must have the same result on each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Gray variants of one config.
+    /// Maximum gray variants per config.
     pub grays_max: u32,
-    /// History rows of one config, or [`Limits::NO_HISTORY`].
+    /// Maximum history rows per config, or [`Limits::NO_HISTORY`].
     pub history_entries_max: u32,
-    /// Bytes of the whole history.
+    /// Maximum total size of the history.
     pub history_bytes_max: u64,
     /// `None`: capacity is not enforced.
     pub quotas: Option<Quotas>,
@@ -82,17 +82,18 @@ pub struct Limits {
 /// The default limits of capacity, for namespaces and groups without a quota (`config.md` 12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quotas {
-    /// Configs of the whole cluster.
+    /// Maximum configs in the cluster.
     pub cluster: u32,
-    /// Configs of one namespace.
+    /// Maximum configs per namespace.
     pub namespace: u32,
-    /// Bytes of one content.
+    /// Maximum size of one config's content.
     pub content_bytes: u32,
 }
 
 impl Limits {
-    /// The command adds no history row, and removes those of its config. Below the cluster version
-    /// that introduced this, it keeps one row, as older releases do.
+    /// Value of `history_entries_max` with which a command adds no history row and removes its
+    /// config's rows. Below the cluster version that introduced it, one row is kept, as in older
+    /// releases.
     pub const NO_HISTORY: u32 = 0;
 
     pub(crate) fn write(&self, writer: &mut Writer) {

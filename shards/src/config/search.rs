@@ -30,9 +30,9 @@ pub struct Filter {
     pub data_id: Pattern,
     pub group: Pattern,
     pub app_name: Pattern,
-    /// At least one of them must match.
+    /// The config must have at least one of these tags.
     pub tags: Vec<Pattern>,
-    /// At least one of them must match.
+    /// The config must have one of these types.
     pub types: Vec<String>,
     pub content: Pattern,
     /// Row ids; empty for any.
@@ -44,7 +44,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// The same filter, with patterns that match in any ASCII case.
+    /// Returns this filter with ASCII case-insensitive patterns.
     #[must_use]
     pub fn ignoring_case(self) -> Self {
         Self {
@@ -98,7 +98,7 @@ impl Filter {
 pub struct FullScan {
     keep: usize,
     total: usize,
-    /// The matches with the lowest row ids; the highest of them on top.
+    /// Max-heap of the `keep` matches with the lowest row ids.
     matches: BinaryHeap<Row>,
 }
 
@@ -133,7 +133,7 @@ impl FullScan {
     pub fn run(tables: &Tables, keep: usize, matches: impl Fn(&Entry) -> bool) -> Self {
         let mut scan = Self { keep, total: 0, matches: BinaryHeap::new() };
         for slot in 0..SLOTS {
-            // Loaded slot by slot: the writer may replace slots during the scan.
+            // Load one slot at a time; the writer may replace slots during the scan.
             let slot = tables.slot(slot);
             slot.entries().iter().filter(|entry| matches(entry)).for_each(|entry| scan.add(entry));
         }

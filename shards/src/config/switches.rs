@@ -13,7 +13,7 @@ pub const SWITCHES: ConfigName<'static> = ConfigName {
     namespace: PUBLIC,
 };
 
-/// Larger contents are ignored. There are half a dozen switches, and every long poll parses them.
+/// Maximum content size; a larger switches config is ignored, because every long poll parses it.
 const BYTES_MAX: usize = 4_096;
 
 /// The switches for long polls.
@@ -68,7 +68,7 @@ mod tests {
     use crate::validate::poll::hold_ms;
 
     #[test]
-    fn valid_lines_apply_and_malformed_ones_are_ignored() {
+    fn valid_switch_lines_apply_and_malformed_ones_are_ignored() {
         let hold_time = |text: &str| hold_ms(30_000, PollSwitches::parse(text));
         for (text, expected) in [
             ("", 29_500),

@@ -5,7 +5,7 @@
 //! Readers take no lock and no reference count: `arc-swap`, the one exception to "cores share
 //! nothing" besides the mesh.
 //!
-//! Internal configs have slots and names of their own, so only a reader that asks for them finds
+//! Internal configs have separate slots and a separate name index, so ordinary lookups never find
 //! them.
 
 use crate::auth;
@@ -23,11 +23,11 @@ use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-/// The slots of internal configs follow the others.
+/// Number of slots for internal configs; they follow the regular slots.
 const INTERNAL_SLOTS: u32 = 256;
 const ALL_SLOTS: u32 = SLOTS + INTERNAL_SLOTS;
 
-/// The slot of a config of any class.
+/// Returns the slot of a config, whether regular or internal.
 fn slot_number(name: ConfigName<'_>, hash: u64) -> u32 {
     let slot = slot_of_hash(hash);
     if is_internal_group(name.group) { SLOTS + slot % INTERNAL_SLOTS } else { slot }
@@ -140,7 +140,7 @@ impl Tables {
     }
 
     pub(crate) fn set_lock_counter(&self, counter: u64) {
-        // Other fields of the cache line are read on every request.
+        // Store only on a change: other fields in this cache line are read on every request.
         if self.lock_counter() != counter {
             self.lock_counter.store(counter, Ordering::Relaxed);
         }
@@ -155,8 +155,8 @@ impl Tables {
         self.capacities.store(Arc::new(capacities));
     }
 
-    /// Whether the log was replayed. Until then no config request may be answered: a client deletes
-    /// its copy when it receives "no such config".
+    /// Returns true once the log has been replayed. Until then config requests must not be served,
+    /// because a client deletes its copy on "no such config".
     pub fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Acquire)
     }
@@ -189,8 +189,8 @@ impl Tables {
         self.internal_names.load_full()
     }
 
-    /// The current sorted names of formal configs. They are swapped separately: a name may appear
-    /// or vanish a moment before or after its config does in its slot.
+    /// The current sorted names of formal configs. The index is swapped separately from the slots,
+    /// so it may briefly disagree with them.
     pub fn names(&self) -> Arc<Names> {
         self.names.load_full()
     }
@@ -205,7 +205,7 @@ impl Tables {
         &self.identities
     }
 
-    /// Switches set by operators, from the same log, valid for this node only.
+    /// Operator switches that come from the same log but apply only to this node.
     pub fn switches(&self) -> &switches::SharedSwitches {
         &self.switches
     }
@@ -248,7 +248,7 @@ struct NamesWriter {
 
 impl NamesWriter {
     fn publish(&mut self, published: &ArcSwap<Names>) {
-        // Nothing was added or removed, and the tables were not cleared, which leaves no entry in
+        // Skip if nothing changed. The length check detects `clear`, which leaves no entry in
         // `changes`.
         if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;

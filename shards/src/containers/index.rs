@@ -1,8 +1,8 @@
 //! A hash table from keys to record numbers. The keys are stored in the records only, so an entry
 //! takes nine bytes however long its key is.
 //!
-//! A table with its own keys would store each of them twice, 33 bytes an entry for a service's.
-//! Half of the hash is stored, so that a growing table need not read the keys from the records.
+//! Storing keys in the table would duplicate them (33 bytes per entry for a service key). Half of
+//! the hash is stored instead, so that resizing need not read the records.
 //!
 //! `hashbrown` leaves tombstones until the table is rebuilt. A table that fills up with them
 //! usually doubles its size and never shrinks, which eventually happens under churn. This table is

@@ -16,7 +16,7 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// Strings added since the last [`Packer::close`].
+    /// Number of strings added since the last [`Packer::close`].
     pub fn items(&self) -> usize {
         self.items
     }
@@ -181,7 +181,6 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Compared with a `BTreeSet`: the same strings in the same order, and the same ranks.
         #[test]
         fn packed_list_matches_btree_set(
             texts in proptest::collection::btree_set("[ab]{0,20}", 1..60),

@@ -6,12 +6,12 @@
 #[derive(Debug)]
 pub struct Slab<T> {
     entries: Vec<Entry<T>>,
-    /// The free entry that is used next, or [`END`].
+    /// Head of the free list, or [`END`].
     free: u32,
     used: u32,
 }
 
-/// No entry.
+/// Sentinel index that refers to no entry.
 pub const END: u32 = u32::MAX;
 
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl<T> Slab<T> {
     /// Bytes of one record as stored.
     pub const ENTRY_BYTES: usize = size_of::<Entry<T>>();
 
-    /// Stores a record and returns its number: the one freed last, if any.
+    /// Stores a record and returns its index, reusing the most recently freed one.
     pub fn insert(&mut self, record: T) -> u32 {
         self.used += 1;
         if self.free == END {

@@ -11,16 +11,16 @@ use super::limits::{
 use super::retention::Visibility;
 use std::collections::BTreeMap;
 
-/// How a voter's instances arrive at this node.
+/// The state of instance replication from a voter to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inbound {
     Synced,
-    /// Its links are being opened, or a repair is in progress.
+    /// The voter's links are being opened, or a repair is in progress.
     Syncing,
     /// The control connection is open, but a core link is down or keeps failing.
     Failing,
     Disconnected,
-    /// It has announced its shutdown, and has not been seen to start again.
+    /// The voter announced its shutdown and has not been seen to restart.
     ShutDown,
 }
 
@@ -38,22 +38,22 @@ pub enum ListState {
     Isolated,
 }
 
-/// What a node reports to the others about its assessment.
+/// The assessment summary that a node reports to its peers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssessmentReport {
     pub lists: ListState,
-    /// The number of other voters that it reaches and that reach it.
+    /// Number of other voters with which the reporting node has two-way connectivity.
     pub links: u16,
-    /// The voters that respond to its requests.
+    /// The voters that respond to the reporting node's requests.
     pub reaches: Vec<u64>,
-    /// The serving voters whose instances it receives.
+    /// The serving voters whose instances the reporting node receives.
     pub sources: Vec<u64>,
 }
 
 /// A voter's response to this node's last probe.
 #[derive(Debug, Clone, Copy)]
 pub struct ProbeResponse<'a> {
-    /// Its startup is over, so it may have clients.
+    /// The voter has finished starting, so it may have clients.
     pub serves: bool,
     /// `None` from releases before 0.2.0.
     pub report: Option<&'a AssessmentReport>,
@@ -73,7 +73,7 @@ pub struct AssessmentInputs<'a> {
     pub node: u64,
     /// This node's startup is over.
     pub serves: bool,
-    /// Nothing but the assessment keeps this node from being ready.
+    /// This node would be ready if the assessment were ignored.
     pub is_healthy: bool,
     /// The leader from which this node receives heartbeats, unless it reports a lost quorum.
     pub leader: Option<u64>,
@@ -86,15 +86,15 @@ pub struct AssessmentInputs<'a> {
 enum Presence {
     Synced,
     Syncing,
-    /// It is starting or has shut down, so it has no clients.
+    /// The voter is starting or has shut down, so it has no clients.
     Idle,
-    /// It is serving, according to itself or a peer, but its instances do not arrive.
+    /// The voter is serving, according to itself or a peer, but its instances do not arrive.
     Missing,
-    /// There is no sign of it: it is dead, or serves clients behind a partition.
+    /// No sign of the voter: it is dead, or serves clients behind a partition.
     Lost,
 }
 
-/// The conclusions of one node.
+/// One node's view of the cluster's health.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Assessment {
     /// This node exchanges messages in both directions with a leader that has a quorum.
@@ -110,7 +110,7 @@ pub struct Assessment {
     pub replacements: Vec<u64>,
     /// The nodes that must not own health checks: they are starting, or others have a better view.
     pub excluded: Vec<u64>,
-    /// On the leader: a voter with links to more members.
+    /// Set on the leader if another voter has links to more members.
     pub better_leader: Option<u64>,
     /// This node is the leader, and every voter is serving and synced. Only then does the absence
     /// of an instance justify deleting replicated state.
@@ -123,12 +123,12 @@ pub struct Assessment {
 struct Timers {
     absent_since_ms: BTreeMap<u64, u64>,
     missing: Option<Streak>,
-    /// No member was missing at some time since this node began to serve.
+    /// True if, at some time since this node began to serve, no member was missing.
     was_complete: bool,
     isolation: Option<Streak>,
     isolated_until_ms: u64,
     better_leader_since_ms: Option<u64>,
-    /// Another voter reports complete lists.
+    /// The period during which another voter has reported complete lists.
     replacement: Option<Streak>,
 }
 
@@ -201,7 +201,8 @@ impl AssessmentInputs<'_> {
         self.voters.iter().any(|voter| voter.reports(lists))
     }
 
-    /// Whether a serving voter runs a release that reports nothing. It may reach any member.
+    /// Returns true if a serving voter runs a release without assessment reports. Such a voter may
+    /// be able to reach any member.
     fn has_older_voter(&self) -> bool {
         self.voters
             .iter()
@@ -262,12 +263,14 @@ impl AssessmentInputs<'_> {
 }
 
 impl Assessment {
-    /// Whether a quorum may be running that does not learn of the heartbeats that arrive here.
+    /// Returns true if client heartbeats that arrive here may be invisible to a quorum running
+    /// elsewhere.
     pub fn hides_heartbeats(&self) -> bool {
         self.is_in_minority && self.report.lists == ListState::Isolated
     }
 
-    /// The assessment at `now_ms`. The previous one only provides how long each condition has held.
+    /// Computes the assessment at `now_ms`. `self`, the previous one, only supplies how long each
+    /// condition has held.
     pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let (has_quorum, is_connected) = (inputs.has_quorum(), inputs.is_connected());
@@ -280,7 +283,7 @@ impl Assessment {
         let is_isolated = !is_connected && complete.is_empty();
 
         let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
-        // A node that has just started has no clients to lose, so it does not wait.
+        // A node whose lists were never complete has no clients to lose, so it skips the delay.
         let has_held = |streak: Option<Streak>, ms| {
             streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
         };
@@ -296,7 +299,8 @@ impl Assessment {
             }
             () => ListState::Unknown,
         };
-        // When a partition heals, one node is complete shortly before the others.
+        // Delay the replacement: when a partition heals, one node becomes complete shortly before
+        // the others.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_MS);
         let mut excluded = inputs.excluded(lists == ListState::Complete);
         excluded.extend((is_incomplete && is_replaced).then_some(inputs.node));
@@ -371,7 +375,8 @@ impl Timers {
             missing: Streak::next(self.missing, now_ms, is_missing || is_repairing)
                 .filter(|_| !is_resolved),
             was_complete: self.was_complete || inputs.serves && !is_missing,
-            // When a partition heals, the links return one after the other.
+            // Extend the isolation by a grace period, because links recover one by one when a
+            // partition heals.
             isolated_until_ms: isolation.map_or(0, grace_end_ms).max(self.isolated_until_ms),
             isolation,
             replacement: Streak::next(

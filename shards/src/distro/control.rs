@@ -1,5 +1,6 @@
-//! Items about nodes instead of publications. [`Peers`](super::peers::Peers) handles them; they do
-//! not reach the owner cores. Older nodes skip the kinds and trailing fields they do not know.
+//! Control items, which describe nodes instead of publications. [`Peers`](super::peers::Peers)
+//! handles them; they never reach the owner cores. Older nodes skip unknown kinds and trailing
+//! fields.
 
 use super::Item;
 use super::item::Run;
@@ -18,10 +19,10 @@ const CORE_LINKS: u8 = 14;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetentionStage {
     All,
-    /// Those of services that would lose too much at once, and those of
+    /// Publications of services over the sudden-loss limit, plus those of
     /// [`RetentionStage::SlowRedo`].
     LossGuarded,
-    /// Those whose clients register again late.
+    /// Publications of clients that are slow to re-register.
     SlowRedo,
 }
 
@@ -54,11 +55,12 @@ pub enum Control {
     Retained { run: Run, left_ms: u32, item: Bytes },
     /// All retained items were sent. `None` if the sender is an older node, which cannot relay.
     RetainedEnd(Option<RetainedEnd>),
-    /// From a starting node: requests the publications of all nodes but these, which it has.
+    /// Sent by a starting node to request the publications of all nodes except `synced`, which it
+    /// already has.
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
     Shutdown,
-    /// The sender's changes follow on core links. Repeated as its heartbeat.
+    /// The sender's changes follow on core links. Also repeated as the sender's heartbeat.
     CoreLinks,
 }
 
@@ -92,7 +94,7 @@ impl Control {
         (slot, bytes.into())
     }
 
-    /// `None` for any other item, and for a truncated one.
+    /// Decodes a control item; `None` for other or truncated items.
     pub fn decode(item: &Bytes) -> Option<Self> {
         let mut item = item.clone();
         match item.try_get_u8().ok()? {
@@ -102,7 +104,7 @@ impl Control {
                 let stages =
                     [RetentionStage::All, RetentionStage::LossGuarded, RetentionStage::SlowRedo];
                 let stage = *stages.get(usize::from(item.try_get_u8().ok()?))?;
-                // Releases before 0.2.0 do not send it.
+                // Releases before 0.2.0 do not send `elapsed_ms`.
                 let implied_ms = (SLOW_REDO_MS as u32).saturating_sub(slow_left_ms);
                 let elapsed_ms = item.try_get_u32_le().unwrap_or(implied_ms);
                 let expiry = Expiry { stage, left_ms, slow_left_ms, elapsed_ms };
@@ -146,7 +148,7 @@ mod tests {
     use crate::distro::item;
 
     #[test]
-    fn encoding_is_stable_and_distinct_from_publications() {
+    fn control_encoding_is_stable_and_distinct_from_publications() {
         let run = Run { node: 7, incarnation: 8 };
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()

@@ -12,14 +12,14 @@ use crate::limits::FEED_BYTES_MAX;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `W` identifies a task that waits for the next message of its link.
+/// The links of one core. `W` identifies a task that waits for the next message of its link.
 #[derive(Debug)]
 pub struct CoreLinks<W> {
     core: Core,
     outgoing: BTreeMap<u32, Outgoing<W>>,
-    /// By connection.
+    /// Incoming links by connection id.
     incoming: BTreeMap<u64, Incoming>,
-    /// A later report replaces an earlier one, so there is at most one for each link.
+    /// The latest unread report of each link.
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
     orphans: Vec<W>,
@@ -28,7 +28,7 @@ pub struct CoreLinks<W> {
     /// Digests are to be sent with the next changes.
     wants_digests: bool,
     is_stopping: bool,
-    /// The total time of stalls, when last checked.
+    /// The core's total stall time at the last check.
     stalled_ms: u64,
 }
 
@@ -42,8 +42,8 @@ enum ReportKey {
 struct Incoming {
     peer: Peer,
     slots: SlotRange,
-    /// The slots that have arrived in full on this link. One that still differs has a publication
-    /// that this node rejects, as when two other nodes have the same HTTP client.
+    /// Slots received in full on this link. If such a slot still differs, it has a publication that
+    /// this node rejects, as when two other nodes have the same HTTP client.
     repaired: BTreeSet<u16>,
 }
 
@@ -61,7 +61,8 @@ struct Outgoing<W> {
 }
 
 impl<W> Outgoing<W> {
-    /// The links to one peer share its budget. A repair adds only one page at a time.
+    /// Returns true if the queue exceeds this link's share of the per-peer budget. Repair pages do
+    /// not count, since only one is queued at a time.
     fn is_full(&self) -> bool {
         let share = FEED_BYTES_MAX / SLOTS as usize * self.slots.count();
         let limit = share.max(LINK_QUEUE_BYTES_MIN);
@@ -84,7 +85,7 @@ impl<W> CoreLinks<W> {
         }
     }
 
-    /// Adds an outgoing link. Comparing digests shows what its peer has missed.
+    /// Adds an outgoing link, and requests a digest comparison to find what its peer has missed.
     pub fn open(&mut self, link: u32, slots: SlotRange, is_synced: bool) {
         let outgoing = Outgoing {
             slots,
@@ -135,7 +136,8 @@ impl<W> CoreLinks<W> {
         let report = LinkReport::Compared { link, mismatched: slots.len() };
         self.reports.insert(ReportKey::Outgoing(link), report);
         outgoing.is_synced |= slots.is_empty();
-        // A client that has left a stopping node may have removed what that node still publishes.
+        // A stopping node skips repairs: a client that has left it may have removed instances that
+        // it still publishes.
         let is_skipped = slots.is_empty() || self.is_stopping && outgoing.is_synced;
         if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_outdated(compares) {
             outgoing.repair = Some((slots, 0));
@@ -185,7 +187,8 @@ impl<W> CoreLinks<W> {
         })
     }
 
-    /// Queues a page behind the changes that it includes. `next`: the position of the next page.
+    /// Queues a repair page after the changes that it already includes. `next` is the position of
+    /// the next page.
     pub fn put_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
         outgoing.queue.push(QueueEntry::page(items));
@@ -207,7 +210,7 @@ impl<W> CoreLinks<W> {
         }
     }
 
-    /// Admits a connection in place of the peer's earlier ones for these slots.
+    /// Admits a connection, replacing the peer's earlier connections for these slots.
     pub fn admit(&mut self, peer: Peer, connection: u64, slots: SlotRange) {
         self.incoming.retain(|_, link| link.peer != peer || !link.slots.overlaps(slots));
         self.incoming.insert(connection, Incoming { peer, slots, repaired: BTreeSet::new() });
@@ -230,7 +233,7 @@ impl<W> CoreLinks<W> {
         }
     }
 
-    /// Reports the slots that differ from the digests of a connection, and have yet to arrive.
+    /// Reports the slots that differ from a connection's digests and have not been repaired yet.
     pub fn on_verified(&mut self, connection: u64, mut differ: Vec<u16>) {
         if let Some(link) = self.incoming.get(&connection) {
             differ.retain(|slot| !link.repaired.contains(slot));

@@ -1,4 +1,4 @@
-//! Digests of slots: two nodes that have the same publications have the same digests.
+//! Per-slot digests, which are equal on two nodes that have the same publications.
 
 use super::Digests;
 use super::item::Origin;
@@ -51,7 +51,7 @@ impl SlotDigests {
         }
         let local = &self.digests[begin - local_first..end - local_first];
         let remote = &remote.digests[begin - first..end - first];
-        // Nearly always nothing differs, and comparing all at once is quick.
+        // Fast path: nearly always nothing differs.
         if local == remote {
             return Vec::new();
         }

@@ -13,14 +13,14 @@ pub type Items = Vec<Item>;
 /// A client's id on the node that is responsible for it. Unique while that node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Origin {
-    /// The client's home core or, if it sends heartbeats, its owner core.
+    /// The client's home core, or the owner core for a heartbeat client.
     pub core: u8,
     pub slot: u32,
     pub generation: u32,
 }
 
 impl Origin {
-    /// `None` if the client belongs to another node.
+    /// Returns the origin of a local client; `None` if the client belongs to another node.
     pub fn from_client(client: ClientKey, owner: Core) -> Option<Self> {
         match client {
             ClientKey::Connection { home, slot, generation } => {
@@ -78,12 +78,13 @@ pub enum ReplicatedChange {
     FullSlot {
         items: u32,
     },
-    /// The sender's clients have seen revisions up to this one. After moving here, they would
-    /// ignore a list with a lower revision.
+    /// The highest revision that the sender's clients have seen. After moving to this node, they
+    /// would ignore a list with a lower one.
     ServedRevision {
         revision: u64,
     },
-    /// The sender's time. Clocks differ between nodes, and a client's latest registration wins.
+    /// The sender's clock. Needed because a client's latest registration wins and clocks differ
+    /// between nodes.
     Clock {
         unix_ms: u64,
     },
@@ -93,7 +94,7 @@ const PUT: u8 = 1;
 const PUT_BATCH: u8 = 2;
 const REMOVED: u8 = 3;
 const FULL_SLOT: u8 = 4;
-/// Older nodes skip these kinds. The missing numbers belong to `control`.
+/// Older nodes skip the following kinds. The gaps in the numbering are used by `control`.
 const SERVED_REVISION: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
@@ -236,7 +237,7 @@ pub fn read(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     }
     let version = reader.u32()?;
     let count = reader.u32()? as usize;
-    // A host has more than 8 bytes, so a wrong count cannot reserve much.
+    // Each host takes more than 8 bytes, which bounds the allocation for a corrupt count.
     let mut hosts = Vec::with_capacity(count.min(bytes.len() / 8));
     for _ in 0..count {
         hosts.push(Host::decode(&mut reader)?.into_ephemeral());

@@ -20,8 +20,8 @@ pub struct SlotRange {
 }
 
 impl SlotRange {
-    /// The ranges of the links between two nodes. Each has one owner on either node, so there are
-    /// fewer of them than both nodes have cores together.
+    /// Splits the slots into one range per link between two nodes. Each range has a single owner
+    /// core on each node, so there are fewer ranges than the nodes' cores combined.
     pub fn between(local: CoreMap, remote: CoreMap) -> Vec<Self> {
         let owners = |slot: u16| [local, remote].map(|map| map.core_of_slot(slot.into()));
         let mut ranges: Vec<Self> = Vec::new();
@@ -70,10 +70,11 @@ impl SlotRange {
 pub enum LinkRequest {
     /// From now on changes go to links, and not into the reply to `Request::Changes`.
     Enable,
-    /// Starts to queue changes for a link. `is_synced`: the peer serves, or has had all slots.
+    /// Starts to queue changes for a link. `is_synced` means that the peer is serving or has
+    /// already received all slots.
     Open { link: u32, slots: SlotRange, is_synced: bool },
-    /// The next message of a link, given the response to the previous one. The reply is deferred
-    /// until there is one, or the link is closed.
+    /// Requests a link's next message, passing the response to the previous one. The reply is
+    /// deferred until there is a message or the link is closed.
     Next { link: u32, response: Option<Bytes> },
     /// Closes an outgoing link.
     Close { link: u32 },
@@ -108,11 +109,11 @@ pub enum LinkReply {
 /// The latest state of a link, from its core to `Peers`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkReport {
-    /// Outgoing: this many slots differed on the peer.
+    /// A digest comparison on an outgoing link found `mismatched` differing slots.
     Compared { link: u32, mismatched: usize },
-    /// Outgoing. `is_overflow`: its queue was full.
+    /// An outgoing link was closed; `is_overflow` if its queue was full.
     Closed { link: u32, is_overflow: bool },
-    /// Incoming: these slots differ from the sender's digests.
+    /// On an incoming link, these slots differ from the sender's digests.
     Verified { connection: u64, mismatched: Vec<u16> },
     /// An incoming link has ended.
     Ended { connection: u64 },
@@ -126,7 +127,7 @@ pub fn encode_cores(map: CoreMap) -> Bytes {
     [&[CORES][..], &map.cores.to_le_bytes()].concat().into()
 }
 
-/// `None` for any other response.
+/// Decodes the receiver's number of cores; `None` for any other response.
 pub fn decode_cores(response: &[u8]) -> Option<CoreMap> {
     let &[CORES, low, high] = response.first_chunk()? else { return None };
     let cores = u16::from_le_bytes([low, high]);
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_cover_all_slots_and_their_number_is_linear() {
+    fn links_cover_all_slots_and_grow_linearly_with_core_count() {
         for (local, remote, count) in
             [(1, 1, 1), (64, 64, 64), (64, 2, 64), (2, 3, 4), (63, 64, 126)]
         {
@@ -156,7 +157,7 @@ mod tests {
 
     /// Fixtures of the formats in `docs/formats.md`.
     #[test]
-    fn the_encoding_is_stable_and_invalid_values_are_rejected() {
+    fn link_encoding_is_stable_and_rejects_invalid_values() {
         let range = SlotRange { first: 2_048, end: 4_096 };
         assert_eq!(range.encode(), [0, 8, 0, 16]);
         assert_eq!(SlotRange::decode(&[0, 8, 0, 16]), Some(range));

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes};
 
 const DIGEST_BYTES: usize = size_of::<u64>();
 
-/// Digests of successive slots, as they are sent.
+/// Digests of consecutive slots in wire format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedDigests {
     pub first: u16,
@@ -57,7 +57,7 @@ pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     Some((items, Some(Digests { first, digests })))
 }
 
-/// The part of a message for each owner core that it concerns.
+/// Splits a message into one part per affected owner core.
 pub fn split(
     map: CoreMap,
     items: Items,
@@ -103,7 +103,7 @@ impl Differences {
         response.into()
     }
 
-    /// An empty response means that the message was not applied.
+    /// Decodes a response. An empty one means that the message was not applied.
     pub fn decode(mut response: Bytes) -> Self {
         let has_compared = response.try_get_u8() == Ok(1);
         Self {

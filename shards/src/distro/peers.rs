@@ -59,13 +59,13 @@ pub enum PeerAction {
     Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
     Admit { connection: u64, core: Option<Core> },
-    /// For the log: a link was closed because its queue was full.
+    /// Log that a link was closed because its queue was full.
     Overflowed { to: String },
-    /// For the log: the clients of a departed node are still returning, so its retention goes on.
+    /// Log that a departed node's retention was extended because its clients are still returning.
     Returning { node: u64, outstanding: u32 },
-    /// For the log: services would lose too many instances with a node, so the removal is deferred.
+    /// Log that the removal of a node's instances is deferred because services would lose too many.
     Deferred { node: u64, services: u32 },
-    /// For the log: a node's publications were removed, and this many services lost a large share.
+    /// Log that a node's publications were removed, and how many services lost a large share.
     Dropped { node: u64, services: u32 },
 }
 
@@ -81,9 +81,9 @@ pub struct Caller {
 /// Whether a starting node has all ephemeral instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InstanceSync {
-    /// Every other node has sent its instances, and has run for a while.
+    /// Every other node has sent its instances and has run long enough to have them all.
     Complete,
-    /// Some may be missing.
+    /// Some instances may be missing.
     Partial,
 }
 
@@ -92,10 +92,10 @@ pub enum InstanceSync {
 pub struct Peers {
     local: u64,
     map: CoreMap,
-    /// By address.
+    /// Outgoing queues by node address.
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<Peer, Sender>,
-    /// Changes are sent on core links; these are the outgoing ones.
+    /// True if changes are sent on core links; `links` has the outgoing ones.
     uses_links: bool,
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
@@ -108,7 +108,7 @@ pub struct Peers {
     excluded: Vec<u64>,
     /// `nacre.naming.unreachable-retention-ms`.
     retention_ms: u64,
-    /// The take-over has brought every instance.
+    /// True if the take-over at startup received every instance.
     is_complete: bool,
     first_tick_ms: Option<u64>,
     /// Until this node serves, it accepts the publications that peers retain for departed nodes.
@@ -121,7 +121,8 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Accepts messages from other nodes immediately, before [`Peers::start`].
+    /// Creates the replication state. It accepts messages from other nodes even before
+    /// [`Peers::start`].
     pub fn new(map: CoreMap, now_ms: u64, retention_ms: u64) -> Self {
         Self {
             local: 0,
@@ -215,7 +216,7 @@ impl Peers {
         self.resume(parked);
     }
 
-    /// The response to a [`PeerAction::Hello`]; `None` if it failed.
+    /// Handles the response to a [`PeerAction::Hello`]; `None` if it failed.
     pub fn on_hello(&mut self, now_ms: u64, feed: u32, identity: Option<PeerIdentity>) {
         self.check_stall(now_ms);
         let Some(state) = self.feed(feed) else { return };
@@ -230,8 +231,8 @@ impl Peers {
         }
     }
 
-    /// The response to a [`PeerAction::Send`], with the responder's incarnation; `None` if it
-    /// failed. If the node has restarted, the handshake is repeated.
+    /// Handles the response to a [`PeerAction::Send`], with the responder's incarnation; `None` if
+    /// it failed. If the node has restarted, the handshake is repeated.
     pub fn on_sent(&mut self, now_ms: u64, feed: u32, response: Option<(Bytes, u64)>) {
         self.check_stall(now_ms);
         let Some(state) = self.feed(feed) else { return };
@@ -252,14 +253,14 @@ impl Peers {
             }
             None => {
                 state.fail(now_ms);
-                // The parked jobs end, because the node is unreachable.
+                // Resume the parked jobs so that they can end: the node is unreachable.
                 let parked = std::mem::take(&mut state.parked);
                 self.resume(parked);
             }
         }
     }
 
-    /// The response to a [`PeerAction::Call`]; `None` if it failed.
+    /// Handles the response to a [`PeerAction::Call`]; `None` if it failed.
     pub fn on_call_response(&mut self, core: Core, call: u32, response: Option<Bytes>) {
         self.start_job(JobKind::Notify, [(core, Request::CallResponse { call, response })]);
     }
@@ -320,7 +321,6 @@ impl Peers {
             .collect()
     }
 
-    /// Whether this planted bug is enabled.
     #[cfg(any(test, feature = "sim"))]
     fn has_bug(&self, bug: PlantedBug) -> bool {
         self.planted == Some(bug)
@@ -470,13 +470,13 @@ impl Peers {
         }
         for peer in departed {
             self.notify_cores(|| Request::Departed { peer, is_departed: true });
-            // Its clients may have registered elsewhere before this node noticed.
+            // The node's clients may have registered elsewhere before its departure was noticed.
             self.purge(peer, PurgeScope::Moved);
         }
     }
 
-    /// The number of a node, assigned at the first message of each run. `None` if the message is
-    /// stale, or there are too many nodes.
+    /// Returns the sender's [`Peer`] id, which is assigned at the first message of each run. `None`
+    /// if the message is stale or there are too many nodes.
     fn resolve_peer(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
         let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
         // A message of an earlier run may arrive long after its end.
@@ -546,7 +546,7 @@ impl Peers {
                 job.steps.push_back((core, Request::Changes));
             }
             (JobKind::Notify, Reply::Link(reply)) => self.on_link_reply(core, reply),
-            // No page may follow the announcement of core links.
+            // Abort the repair: no page may be sent after core links were announced.
             (JobKind::Repair { .. }, _) if self.uses_links => job.steps.clear(),
             (JobKind::Apply { mismatched, .. }, Reply::Applied { mismatched: slots_found }) => {
                 mismatched.extend(slots_found)

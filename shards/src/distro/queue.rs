@@ -12,7 +12,8 @@ use std::collections::VecDeque;
 pub enum QueueEntry {
     /// Changes of a core's local clients, followed by its digests.
     Changes { core: Core, items: Bytes, digests: Option<EncodedDigests> },
-    /// Full slots. Sent alone, because whatever the message lacks counts as removed.
+    /// A page of full slots. Sent alone, because anything missing from the message counts as
+    /// removed.
     Page(Bytes),
 }
 
@@ -38,7 +39,7 @@ pub struct Message {
     pub compared_slots: Option<DigestSlots>,
 }
 
-/// The slots whose digests a message has.
+/// The slot range covered by a message's digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DigestSlots {
     pub first: u16,
@@ -201,17 +202,18 @@ mod tests {
                 vec![changes(0, &[1], false), changes(1, &[11, 12], false)],
                 vec![(vec![1, 11, 12], None)],
             ),
-            // The digests of all cores, in any order.
+            // Digests of all cores are joined, in whatever order they were queued.
             (
                 vec![changes(2, &[], true), changes(0, &[1], true), changes(1, &[], true)],
                 vec![(vec![1], Some((0, 30)))],
             ),
-            // With a gap between their slots.
+            // Digests with a gap between their slots go into separate messages.
             (
                 vec![changes(2, &[21], true), changes(0, &[1], true)],
                 vec![(vec![21, 1], Some((0, 10))), (vec![], Some((20, 10)))],
             ),
-            // Later digests replace earlier ones, later changes wait for them.
+            // Later digests replace earlier ones; changes after a core's digests go into the next
+            // message.
             (
                 vec![
                     changes(0, &[1], true),
@@ -249,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn digests_before_full_slots_are_outdated() {
+    fn digests_queued_before_a_repair_page_are_outdated() {
         let mut queue = Queue::default();
         queue.push(changes(0, &[], true));
         let first = queue.next().and_then(|message| message.compared_slots).expect("digests");

@@ -12,7 +12,8 @@ use crate::key::{ClientKey, mix};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Registration(u64);
 
-/// Set in every id, and in no client id that an older version assigns.
+/// Marker bit that is set in every registration id and never in client ids assigned by older
+/// versions.
 const MARK: u64 = 1 << 63;
 
 /// The bits below the time: a tie-breaker for two nodes that register an address at the same time,
@@ -62,7 +63,7 @@ impl Registration {
         (self.0 & !MARK) >> TIME_SHIFT
     }
 
-    /// The smallest greater value, which no later registration precedes.
+    /// The immediate successor of this id; no later registration sorts before it.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
@@ -79,7 +80,7 @@ mod tests {
     use crate::key::{Core, Peer};
 
     #[test]
-    fn ids_are_ordered_by_time_and_readable_on_every_node() {
+    fn registration_ids_sort_by_time_and_match_on_every_node() {
         let at = |at_ms, node| Registration::new(at_ms, "10.0.0.1", 80, node);
         let ms = 1_800_000_000_000;
         assert!(at(ms, 1) < at(ms + 1, 2) && at(ms, 2) < at(ms + 1, 1) && at(0, 1) < at(1, 1));

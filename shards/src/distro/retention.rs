@@ -1,5 +1,5 @@
-//! When a publication whose client is out of contact expires. [`decide`] is the only place that
-//! decides this; `docs/instance-availability.md` shows it as a table.
+//! Decides when the publication of a disconnected client expires. [`decide`] is the only place for
+//! this decision; `docs/instance-availability.md` shows it as a table.
 
 use super::PurgeScope;
 use super::control::{Expiry, RetentionStage};
@@ -16,42 +16,42 @@ pub enum Visibility {
     /// No member may have clients that this node does not know of.
     #[default]
     Complete,
-    /// No node of this node's quorum has contact with some member.
+    /// Some member is unreachable from every node in this node's quorum.
     MemberUnreachable,
     /// The instances of a running member do not arrive, or are being repaired.
     Incomplete,
-    /// This node exchanges instances with no quorum.
+    /// This node does not exchange instances with a quorum.
     Isolated,
 }
 
 /// Why a publication's client is out of contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// It was asked to reconnect, and has disconnected.
+    /// The client was redirected and has disconnected.
     Redirect { grace_ms: u64 },
-    /// Its node has stopped, restarted or become unreachable.
+    /// The client's node has stopped, restarted or become unreachable.
     Departure,
     /// Like `Departure`, but the service would lose more than `nacre.naming.sudden-loss`.
     SuddenLoss,
-    /// It is an HTTP client that can use other nodes, and its heartbeats have stopped.
+    /// An HTTP client that can use other nodes has stopped sending heartbeats.
     Heartbeats { timeout_ms: u64 },
-    /// It is an HTTP client that its node no longer has, so another node may have taken it over.
+    /// An HTTP client was dropped by its node, so another node may have taken it over.
     Handover,
 }
 
-/// The inputs about one publication.
+/// The inputs of [`decide`] that describe one publication.
 #[derive(Debug, Clone, Copy)]
 pub struct Retained {
     pub cause: Cause,
-    /// Its SDK registers again only long after it has reconnected.
+    /// The client's SDK re-registers only long after it has reconnected.
     pub is_slow_sdk: bool,
     /// The time that a large fleet needs to register again, from the same start as `elapsed_ms`.
     pub returning_ms: u64,
-    /// The time since its client was last in contact.
+    /// Time since the client was last in contact.
     pub elapsed_ms: u64,
 }
 
-/// The inputs about the deciding node.
+/// The inputs of [`decide`] that describe the deciding node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conditions {
     pub visibility: Visibility,
@@ -61,14 +61,14 @@ pub struct Conditions {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
-    /// Until `elapsed_ms` has this value, unless the conditions change.
+    /// Keep the publication until `elapsed_ms` reaches `until_ms`, unless the conditions change.
     Keep {
         until_ms: u64,
     },
     Expire,
 }
 
-/// Whether a publication stays listed.
+/// Decides whether a publication stays listed or expires.
 pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
     let Retained { cause, is_slow_sdk, returning_ms, elapsed_ms } = retained;
     let for_cause_ms = match cause {
@@ -93,7 +93,8 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
 }
 
 impl Retained {
-    /// A publication of a prompt SDK, in a fleet that needs no extra time.
+    /// Creates the inputs for an SDK that re-registers promptly, with no extra time for a large
+    /// fleet.
     pub fn new(cause: Cause, elapsed_ms: u64) -> Self {
         Self { cause, is_slow_sdk: false, returning_ms: 0, elapsed_ms }
     }
@@ -109,7 +110,7 @@ impl Retained {
 pub struct Departure {
     /// The publications that are still listed.
     stage: RetentionStage,
-    /// [`Cause::SuddenLoss`] applies.
+    /// True if the [`Cause::SuddenLoss`] rule applies.
     guards_loss: bool,
     /// `None` until the publications were counted.
     returns: Option<ReturnProgress>,
@@ -151,8 +152,8 @@ impl Departure {
         }
     }
 
-    /// The schedule, for a starting peer. Older releases read only the remaining times; more than
-    /// one interval means that clients are still returning.
+    /// Exports the schedule for a starting peer. Older releases read only the remaining times; a
+    /// time above one interval signals that clients are still returning.
     pub fn expiry(&self, elapsed_ms: u64) -> Expiry {
         let is_returning = self.returns.is_some_and(ReturnProgress::may_continue);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
@@ -174,7 +175,7 @@ impl Departure {
         self.returns.is_some_and(ReturnProgress::awaits_many)
     }
 
-    /// The publications whose expiry ends a stage.
+    /// Returns the inputs of [`decide`] that determine when `stage` ends.
     fn retained(&self, stage: RetentionStage, elapsed_ms: u64) -> Retained {
         let is_guarded = self.guards_loss && stage != RetentionStage::All;
         Retained {
@@ -185,7 +186,8 @@ impl Departure {
         }
     }
 
-    /// The sweep that is due. Its result is passed to [`Self::on_swept`] before the next call.
+    /// Returns the sweep that is due, if any. Pass its result to [`Self::on_swept`] before the next
+    /// call.
     pub fn due_sweep(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
         let Some(returns) = self.returns else { return Some(PurgeScope::Moved) };
         let sees_returns = conditions.visibility != Visibility::Isolated;

@@ -1,4 +1,4 @@
-//! Whether the clients of retained publications are still returning.
+//! Tracks whether the clients of retained publications are still re-registering.
 //!
 //! A few clients register again within seconds, but hundreds of thousands take minutes, because the
 //! remaining nodes accept only thousands per second.
@@ -8,16 +8,17 @@ use super::limits::{RETURN_MS, RETURN_WAIT_MS_MAX, RETURNING_MIN};
 /// The progress of the clients of one departed node, or of this node's last run.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReturnProgress {
-    /// The publications that were not superseded yet, when last counted.
+    /// Number of publications not yet superseded, as of the last count.
     outstanding: u32,
     is_waiting: bool,
 }
 
 impl ReturnProgress {
-    /// The progress of clients that another node is waiting for. Any first count is progress.
+    /// Initial state for a wait relayed by another node. Any first count is treated as progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
-    /// Starts from a count. Waits only if there are many clients.
+    /// Starts tracking from a first count. Waits only if at least [`RETURNING_MIN`] publications
+    /// are outstanding.
     pub fn new(outstanding: u32) -> Self {
         Self { outstanding, is_waiting: outstanding >= RETURNING_MIN }
     }
@@ -37,8 +38,8 @@ impl ReturnProgress {
         self.is_waiting && self.outstanding >= RETURNING_MIN
     }
 
-    /// Records the count at the end of an interval. Returns whether to wait for another one: a
-    /// client has returned in it, or the others cannot have reconnected within `waited_ms`.
+    /// Records the count at the end of an interval. Returns true to wait another interval: a client
+    /// returned during this one, or `waited_ms` is too short for the rest to have reconnected.
     pub fn record_count(&mut self, outstanding: u32, waited_ms: u64) -> bool {
         let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
         let is_early = waited_ms < u64::from(outstanding) * RETURN_MS;
@@ -53,7 +54,8 @@ mod tests {
     use super::*;
     use crate::limits::DISTRO_EXPIRY_MS;
 
-    /// When the publications expire, in seconds, if `outstanding` gives their number at a time.
+    /// Returns the expiry time in seconds. `outstanding` maps a time to the number of retained
+    /// publications.
     fn expiry(mut returns: ReturnProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
         let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
         let end_ms = times.find(|ms| !returns.record_count(outstanding(*ms as u32 / 1000), *ms));
@@ -62,14 +64,14 @@ mod tests {
     }
 
     #[test]
-    fn few_clients_get_one_interval() {
+    fn wait_ends_after_one_interval_unless_many_clients_are_returning() {
         assert_eq!(expiry(ReturnProgress::new(99), |_| 1), 15);
         assert_eq!(expiry(ReturnProgress::new(10_000), |_| 10_000), 15);
         assert_eq!(expiry(ReturnProgress::new(300_000), |_| 0), 15);
     }
 
     #[test]
-    fn the_wait_ends_one_interval_after_the_last_live_client_has_returned() {
+    fn wait_ends_one_interval_after_the_last_client_returns() {
         let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
         assert_eq!(expiry(ReturnProgress::new(6_003), three_are_dead), 75);
         assert_eq!(expiry(ReturnProgress::UNCOUNTED, three_are_dead), 75);
@@ -83,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_is_limited() {
+    fn wait_for_returning_clients_is_capped() {
         let seconds = expiry(ReturnProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
         assert_eq!(u64::from(seconds) * 1000, RETURN_WAIT_MS_MAX);
     }

@@ -25,10 +25,10 @@ use std::collections::BTreeMap;
 /// the pages of the checkpoint, whose size is a power of two.
 const COMMAND_COPIES: u64 = 6;
 
-/// Copies of replaced content on its way into the history.
+/// Number of temporary copies of replaced content while it moves to the history.
 const REPLACED_COPIES: u64 = 4;
 
-/// Temporary bytes that commands which free memory may always use together.
+/// Temporary memory always available, in total, to commands that free memory.
 const RELEASE_BYTES: u64 = 4 << 20;
 
 /// The commands of this node that were admitted and have no outcome yet.
@@ -39,7 +39,7 @@ pub struct Admission {
     temporary_bytes: u64,
 }
 
-/// What one admitted command holds until [`Admission::release`].
+/// The memory and quota that an admitted command holds until [`Admission::release`].
 #[derive(Debug, Default)]
 pub struct Reservation {
     namespace: Box<str>,
@@ -49,16 +49,17 @@ pub struct Reservation {
 
 /// The effect of a command on memory.
 enum Impact<'a> {
-    /// It changes what a namespace uses, and moves this many bytes of content to the history.
+    /// The command changes a namespace's usage, and moves `replaced_bytes` of content to the
+    /// history.
     Namespace { namespace: &'a str, growth: Amount, replaced_bytes: usize },
-    /// It adds something outside of namespaces.
+    /// The command adds state outside of any namespace.
     Global,
-    /// It is small, and the node cannot be operated or repaired without it.
+    /// The command is small and needed to operate or repair the node, so it is always admitted.
     Essential,
 }
 
 impl Admission {
-    /// Reserves what the command needs.
+    /// Checks a command and reserves the memory and quota that it needs.
     ///
     /// # Errors
     /// The outcome of a command that must not be proposed.
@@ -105,7 +106,7 @@ impl Admission {
             if !is_release {
                 return Err(reject(BudgetRejection::Memory));
             }
-            // Memory can always be freed, but large configs only one at a time.
+            // Commands that free memory are always admitted, but large ones only one at a time.
             if self.temporary_bytes > 0 && all_temporary > RELEASE_BYTES {
                 budget.count_rejection(BudgetRejection::Memory);
                 return Err(Err(CommitError::Full));
@@ -118,7 +119,8 @@ impl Admission {
         Ok(reservation)
     }
 
-    /// Must be called when the command has its outcome. The tables then include its effect.
+    /// Releases a reservation. Must be called once the command has completed, when the tables
+    /// include its effect.
     pub fn release(&mut self, reservation: Reservation) {
         self.temporary_bytes -= reservation.temporary_bytes;
         self.add(&reservation.namespace, -reservation.growth);
@@ -227,7 +229,8 @@ fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
     Impact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
 }
 
-/// The net effect, so that a batch may replace configs in a namespace that is at its quota.
+/// Returns a batch's net effect, so that it may replace configs in a namespace that is at its
+/// quota.
 fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
     let mut total = batch.apply.map(|apply| apply.footprint(batch.source)).unwrap_or_default();
     let mut replaced = 0;
@@ -304,7 +307,7 @@ fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
     }
 }
 
-/// One edit may set the same metadata on many instances.
+/// Sums the growth of an edit, which may set the same metadata on many instances.
 fn override_growth(
     key: &ServiceKey,
     entry: Option<&replicated::Entry>,

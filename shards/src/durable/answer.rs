@@ -13,7 +13,7 @@ pub enum CommandReply {
     Done { revision: u64 },
     /// The command was rejected because of the replicated state. Nothing changed.
     Rejected(CommandRejection),
-    /// The result of a lock command, and of no other.
+    /// The result of a lock command.
     Lock(LockOutcome),
 }
 
@@ -38,7 +38,7 @@ pub enum CommitError {
     Starting,
     /// The queue of writes is full.
     Full,
-    /// The memory budget or a quota does not allow it.
+    /// The memory budget or a quota rejected the command.
     Rejected(BudgetRejection),
     /// The command is larger than the limit.
     TooLarge,
@@ -56,7 +56,7 @@ pub enum CommitError {
     ClusterVersion,
     /// The node is stopping.
     Stopping,
-    /// It was accepted, but the store stopped before the result was known.
+    /// The command was accepted, but the store stopped before the result was known.
     Unknown,
 }
 

@@ -8,10 +8,11 @@ use crate::durable::footprint::OBJECT_BYTES;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One apply of a directory.
+/// A log entry for one apply of a directory of config files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Apply<Text> {
-    /// Increases along a log. In a batch: that of the last entry that the client has seen, or 0.
+    /// Sequence number in the log. In a batch, the number of the last entry that the client has
+    /// seen, or 0.
     pub number: u64,
     /// The only group that was applied. Empty: all.
     pub group: Text,
@@ -34,7 +35,7 @@ impl<'a> Apply<&'a str> {
 }
 
 impl<Text: AsRef<str>> Apply<Text> {
-    /// Whether it may have configs in common with an apply of `group`.
+    /// Returns true if this apply may have configs in common with an apply of `group`.
     pub fn overlaps(&self, group: &str) -> bool {
         group.is_empty() || ["", group].contains(&self.group.as_ref())
     }
@@ -46,7 +47,7 @@ impl<Text: AsRef<str>> Apply<Text> {
         writer.text(self.revision.as_ref());
     }
 
-    /// What it counts against the memory budget and the storage quota.
+    /// The amount counted against the memory budget and the storage quota.
     pub(super) fn footprint(&self, source: &str) -> Amount {
         let texts = [source, self.group.as_ref(), self.revision.as_ref()];
         Amount::stored(OBJECT_BYTES + texts.map(str::len).iter().sum::<usize>())

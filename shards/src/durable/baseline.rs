@@ -26,7 +26,7 @@ pub struct Baseline {
 /// The baselines of one namespace. Those of each config are in the order of recording.
 pub type NamespaceBaselines = BTreeMap<ConfigKey, Arc<[Baseline]>>;
 
-/// What the sources of one namespace have recorded.
+/// The baselines and apply logs of one namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sources {
     pub baselines: Arc<NamespaceBaselines>,
@@ -42,11 +42,11 @@ pub enum BaselinesUnsupported {
     ClusterVersion,
 }
 
-/// By namespace. Queries share a namespace's map, which is copied if it changes meanwhile.
+/// Baselines by namespace. A namespace's map is shared with queries and copied on write.
 #[derive(Debug, Default)]
 pub(super) struct Baselines(BTreeMap<Box<str>, Arc<NamespaceBaselines>>);
 
-/// What a baseline counts against the memory budget and the storage quota.
+/// The amount that a baseline counts against the memory budget and the storage quota.
 pub(super) fn footprint(name: ConfigName<'_>, source: &str) -> Amount {
     Amount::stored(OBJECT_BYTES + name.group.len() + name.data_id.len() + source.len())
 }
@@ -73,7 +73,7 @@ impl Baselines {
         if let Some(md5) = md5 {
             all.iter_mut().for_each(|other| other.is_owner &= !claims);
             if all.len() >= BASELINES_PER_CONFIG_MAX {
-                // The oldest one that is not the owner's.
+                // Evict the oldest baseline that is not the owner's.
                 all.remove(usize::from(all[0].is_owner));
             }
             let is_owner = claims || previous.is_some_and(|previous| previous.is_owner);
@@ -176,7 +176,8 @@ impl Applies {
         self.store(namespace, source, log, cx);
     }
 
-    /// Whether a key of [`Table::Baseline`] is that of a log: it has no data ID.
+    /// Returns true if a key of [`Table::Baseline`] belongs to an apply log, which has an empty
+    /// data ID.
     pub fn owns(key: &[u8]) -> bool {
         Reader::new(key).text() == Ok("")
     }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 
-/// Conflicting configs that one error message names.
+/// Maximum number of conflicting configs listed in an error message.
 const CONFLICTS_LISTED_MAX: usize = 3;
 
 /// The first byte of an encoded [`Operation`].
@@ -29,7 +29,7 @@ pub struct Batch<'a> {
     pub namespace: &'a str,
     /// The source whose [baselines](super::baseline) the batch records. Empty: none.
     pub source: &'a str,
-    /// The entry that it adds to the source's [log](super::applies).
+    /// The entry that the batch adds to the source's [apply log](super::applies).
     pub apply: Option<Apply<&'a str>>,
     /// Encoded items, which [`Batch::read`] has validated.
     items: &'a [u8],

@@ -28,7 +28,7 @@ pub(super) mod opcode {
     pub const DELETE_NAMESPACE: u8 = 5;
     pub const SWEEP_HISTORY: u8 = 6;
     pub const SET_CAPACITY: u8 = 7;
-    /// The fields of [`PUBLISH`], then the comment.
+    /// Encoded as the fields of [`PUBLISH`], followed by the comment.
     pub const PUBLISH_WITH_COMMENT: u8 = 8;
     pub const BATCH: u8 = 9;
     pub const IDENTITY: u8 = 16;
@@ -58,14 +58,14 @@ pub enum Command<'a> {
     DeleteNamespace {
         id: &'a str,
     },
-    /// Removes history older than this. One command removes a limited number of rows.
+    /// Removes history older than `before_ms`. One command removes a limited number of rows.
     SweepHistory {
         before_ms: u64,
     },
     SetCapacity(CapacityDraft<'a>),
-    /// Users, roles, permissions.
+    /// Changes users, roles or permissions.
     Identity(IdentityChange<'a>),
-    /// Services, persistent instances, and overrides that administrators set for instances.
+    /// Changes services, persistent instances or instance overrides.
     Naming(naming::NamingChange<'a>),
     /// Sets a switch of the naming module for all nodes.
     SetSwitch {
@@ -88,9 +88,10 @@ pub struct Publish<'a> {
     pub at_ms: u64,
     pub limits: Limits,
     pub name: ConfigName<'a>,
-    /// `None`: the formal config.
+    /// The gray variant to publish; `None` for the formal config.
     pub gray: Option<GrayDraft<'a>>,
-    /// Empty: publishes unconditionally. Otherwise only if the current content has this md5.
+    /// Compare-and-swap condition: the MD5 that the current content must have. Empty to publish
+    /// unconditionally.
     pub cas_md5: &'a str,
     pub md5: Md5,
     pub details: Details<'a>,
@@ -112,7 +113,7 @@ pub struct Remove<'a> {
     pub at_ms: u64,
     pub limits: Limits,
     pub name: ConfigName<'a>,
-    /// Empty: the formal config. Otherwise the name of a gray variant, or the tag it was made for.
+    /// Name or tag of the gray variant to remove; empty for the formal config.
     pub gray: &'a str,
     pub source_user: &'a str,
     pub source_ip: &'a str,
@@ -126,7 +127,7 @@ pub struct NamespaceDraft<'a> {
     pub description: &'a str,
 }
 
-/// The new quota. 0 stands for the default of the settings.
+/// New capacity limits for a namespace or group. 0 means the default from the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CapacityDraft<'a> {
     pub at_ms: u64,
@@ -165,7 +166,7 @@ impl<'a> Command<'a> {
         bytes == [VERSION, opcode::CHECK_STATE]
     }
 
-    /// The bytes for the log. Copies the content once.
+    /// Encodes the command for the log. Copies the content once.
     pub fn encode(&self) -> Bytes {
         let content = match self {
             Command::Publish(Publish { content, details, comment, .. }) => {

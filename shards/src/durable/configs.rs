@@ -55,7 +55,7 @@ pub struct Removal {
 #[derive(Debug)]
 pub(super) struct DirtyConfig {
     pub key: ConfigKey,
-    /// The formal config existed before.
+    /// True if the formal config existed before the change.
     pub existed: bool,
     pub notifies: bool,
 }
@@ -89,7 +89,7 @@ impl NamespaceCounts {
     pub fn decrement(&mut self, namespace: &str) {
         self.total = self.total.saturating_sub(1);
         if let Some(count) = self.by_namespace.get_mut(namespace) {
-            // A database's configs are counted only if quotas apply.
+            // Saturate: with an external database, configs are counted only if quotas apply.
             *count = count.saturating_sub(1);
             if *count == 0 {
                 self.by_namespace.remove(namespace);
@@ -98,7 +98,7 @@ impl NamespaceCounts {
     }
 }
 
-/// The working copy. Lives on the Raft core.
+/// The Raft core's working copy of all configs.
 #[derive(Debug, Default)]
 pub(super) struct Configs {
     pub entries: TablesWriter,
@@ -112,7 +112,7 @@ pub(super) struct Configs {
     pub touched: Vec<DirtyConfig>,
     /// The removals of the current batch.
     pub removals: Vec<Removal>,
-    /// Loaded history rows, not sorted yet: number, time, weight, config.
+    /// Loaded history rows that are not sorted yet: (number, time, size, config).
     unsorted: Vec<(u64, u64, RowSize, ConfigKey)>,
     preload: preload::Preload,
     pub private: PrivateIndex,
@@ -272,7 +272,7 @@ impl ResourceKind for Configs {
 }
 
 impl Command<'_> {
-    /// Whether the contents that it replaces are kept in history.
+    /// Returns true if the content that this command replaces is kept in history.
     pub fn keeps_history(&self) -> bool {
         let limits = match self {
             Self::Publish(publish) => publish.limits,

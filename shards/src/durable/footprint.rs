@@ -1,4 +1,5 @@
-//! What replicated objects count against the memory budget and the storage quota.
+//! Estimates how much each replicated object counts against the memory budget and the storage
+//! quota.
 
 use crate::budget::usage::Amount;
 use crate::config::details::Details;
@@ -10,14 +11,14 @@ use crate::naming::replicated::{self, Cluster, Override};
 /// Added to the string lengths of each object, for its records and indexes.
 pub const OBJECT_BYTES: usize = 256;
 
-/// A config without its variants.
+/// Footprint of a config without its variants.
 pub fn config_name(name: ConfigName<'_>) -> Amount {
     let bytes = name.data_id.len() + name.group.len() + name.namespace.len();
     Amount { configs: 1, ..Amount::stored(bytes) }
 }
 
-/// A variant whose content has this length as JSON. Its author is left out, so that an update does
-/// not grow only because it comes from another user or address.
+/// Footprint of a variant with `escaped_bytes` of JSON-escaped content. The author is excluded, so
+/// that an update from another user or address does not count as growth.
 pub fn content(escaped_bytes: usize, details: &Details<'_>) -> Amount {
     let details = Details { source_user: "", source_ip: "", ..*details };
     Amount::stored(OBJECT_BYTES + escaped_bytes + details.bytes())
@@ -51,7 +52,7 @@ pub fn cluster(cluster: &Cluster) -> Amount {
 }
 
 pub fn instance_override(service: &ServiceKey, over: &Override) -> Amount {
-    /// Two strings in a list.
+    /// Overhead of one metadata entry: two strings in a list.
     const PAIR_BYTES: usize = 48;
     let pairs = over.metadata.iter().map(|(key, value)| PAIR_BYTES + key.len() + value.len());
     let names = service.text().len() + over.ip.len() + over.cluster.len();

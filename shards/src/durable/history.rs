@@ -24,16 +24,16 @@ use std::collections::{HashMap, VecDeque};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// Rows removed by one sweep: a few tenths of a millisecond.
+/// Maximum rows removed by one sweep, which takes a few tenths of a millisecond.
 pub const SWEEP_ROWS_MAX: usize = 1_000;
 
-/// Rows that one query for the latest changes searches: less than a millisecond.
+/// Maximum rows scanned by one query for recent changes, which takes under a millisecond.
 const SEARCH_ROWS_MAX: usize = 8_192;
 
 /// Minimum number of holes for compacting the queue.
 const HOLES_MIN: usize = 1_024;
 
-/// `op_type`.
+/// The operation of a history row (Nacos' `op_type`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Operation {
@@ -62,7 +62,7 @@ impl Operation {
     }
 }
 
-/// One row. An insert has the new content, an update or delete the old one.
+/// A history row. An insert records the new content, an update or delete the old content.
 #[derive(Debug, Clone, Copy)]
 pub struct Row<'a> {
     pub operation: Operation,
@@ -75,7 +75,7 @@ pub struct Row<'a> {
     pub comment: &'a str,
     /// Name and rule of a gray variant.
     pub gray: Option<(&'a str, Rule<'a>)>,
-    /// Its `id` is 0 in the row of an insert.
+    /// The recorded variant. Its `id` is 0 for an insert.
     pub draft: VariantDraft<'a>,
 }
 
@@ -100,19 +100,18 @@ pub struct RowSize(NonZeroU32);
 impl RowSize {
     const SEPARATE: u32 = 1 << 31;
 
-    /// From the size of the row's records; clamped to the range from 1 to 2 GiB.
+    /// Packs the size of a row's records, clamped to between 1 byte and 2 GiB.
     pub fn new(bytes: usize, has_own_record: bool) -> Self {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).clamp(1, Self::SEPARATE - 1);
         let bits = bytes | if has_own_record { Self::SEPARATE } else { 0 };
         Self(NonZeroU32::new(bits).unwrap_or(NonZeroU32::MIN))
     }
 
-    /// Bytes of its records.
+    /// Total size of the row's records.
     pub fn bytes(self) -> u32 {
         self.0.get() & !Self::SEPARATE
     }
 
-    /// Whether its content has a record of its own.
     pub fn has_own_record(self) -> bool {
         self.0.get() & Self::SEPARATE != 0
     }
@@ -124,7 +123,7 @@ struct IndexEntry {
     at_ms: u64,
     /// Position of the config's next row.
     next: u64,
-    /// `None`: a hole.
+    /// The row's size; `None` marks a hole left by a removed row.
     weight: Option<RowSize>,
     config: u32,
 }
@@ -148,7 +147,7 @@ pub struct History {
     base: u64,
     holes: usize,
     chains: crate::containers::slab::Slab<Chain>,
-    /// Numbers of chains.
+    /// Maps a config key to its chain number.
     by_key: Index,
     bytes: u64,
     /// The memory of the index.
@@ -164,7 +163,7 @@ fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
-/// Whether the changes of a config are among the latest changes of a namespace.
+/// Returns true if a config belongs in the namespace's list of recent changes.
 fn is_listed(key: &ConfigKey, namespace: &str) -> bool {
     let name = key.name();
     name.namespace == namespace && ConfigClass::from_key(name.group, name.data_id).is_user()
@@ -215,9 +214,9 @@ impl History {
         numbers
     }
 
-    /// Numbers of the newest matching rows of a namespace that are below `before`, newest first,
-    /// and the `before` of the next call unless all rows were searched. `filter` is also passed
-    /// whether a row is the newest of its config.
+    /// Returns the numbers of a namespace's newest matching rows below `before`, newest first, and
+    /// the cursor for the next call (`None` once all rows were searched). `filter` also receives
+    /// whether the row is its config's newest.
     pub fn recent(
         &self,
         namespace: &str,
@@ -230,7 +229,7 @@ impl History {
         while at > first && numbers.len() < size {
             at -= 1;
             let item = &self.items[at];
-            // The chain of a hole may be gone.
+            // Skip holes: their chain may no longer exist.
             let Some(chain) = item.weight.map(|_| &self.chains[item.config]) else { continue };
             let is_newest = chain.last == self.base + at as u64;
             if is_listed(&chain.key, namespace) && filter(&chain.key, is_newest) {
@@ -240,7 +239,7 @@ impl History {
         (numbers, (at > 0).then(|| self.items[at - 1].number + 1))
     }
 
-    /// The time below which a sweep reduces the index if that takes more than `bytes_max`.
+    /// If the index takes more than `bytes_max`, returns a `before_ms` for a sweep that shrinks it.
     pub fn excess_before_ms(&self, bytes_max: u64) -> Option<u64> {
         let last = self.items.get(SWEEP_ROWS_MAX).or(self.items.back())?;
         (self.index_bytes as u64 > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
@@ -279,8 +278,8 @@ impl History {
         config
     }
 
-    /// Removes rows of the config beyond `entries_max`, then the oldest rows of all beyond
-    /// `bytes_max`. The newest row of all is never removed.
+    /// Removes the config's rows beyond `entries_max`, then the globally oldest rows beyond
+    /// `bytes_max`. The newest row is never removed.
     pub fn enforce_limits(
         &mut self,
         config: u32,

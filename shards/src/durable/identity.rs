@@ -20,25 +20,25 @@ use change::IdentityChange;
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
-/// Users of one cluster. The table is copied on each change, which takes 2 ms at this size. Further
-/// users are rejected with 400. The limits here are part of the commands' semantics: they must be
-/// the same on all nodes.
+/// Maximum users per cluster; further ones are rejected with 400. The table is copied on each
+/// change, which takes 2 ms at this size. These limits are part of the commands' semantics and must
+/// be the same on all nodes.
 pub const USERS_MAX: usize = 16_384;
 
-/// Roles of one user.
+/// Maximum roles per user.
 pub const ROLES_PER_USER_MAX: usize = 256;
 
-/// Permissions of one role. Each request of a user with this role may compare all of them.
+/// Maximum permissions per role. Each request by a user with the role may compare all of them.
 pub const PERMISSIONS_PER_ROLE_MAX: usize = 1_024;
 
-/// Roles with permissions.
+/// Maximum number of roles that have permissions.
 pub const ROLES_MAX: usize = 16_384;
 
-/// The working copy. Lives on the Raft core.
+/// The Raft core's working copy of users, roles and permissions.
 #[derive(Debug, Default)]
 pub(super) struct IdentityState {
     pub(super) working: Identities,
-    /// It has changes that are not published to readers yet.
+    /// True if there are changes not yet published to readers.
     pub(super) is_dirty: bool,
 }
 
@@ -163,7 +163,7 @@ impl ResourceKind for IdentityState {
 }
 
 impl IdentityState {
-    /// The name in the key of a record, and whether it is a user's; otherwise it is a role's.
+    /// Decodes a record key into (is a user, name); the name is a role's if the flag is false.
     pub(super) fn read_key(key: &[u8]) -> Result<(bool, &str), DecodeError> {
         let mut key = Reader::new(key);
         match key.u8()? {
@@ -278,7 +278,8 @@ impl IdentityState {
         Ok(())
     }
 
-    /// Its roles are removed, too. A later user with the same name starts without any.
+    /// Deletes a user and its role bindings, so a later user with the same name starts without
+    /// roles.
     fn delete_user(&mut self, name: &str, records: &mut Vec<Record>) -> Result<(), CommandReply> {
         let Some(user) = self.working.users.get(name) else { return Ok(()) };
         if user.is_administrator() {

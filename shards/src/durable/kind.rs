@@ -11,21 +11,23 @@ use std::sync::Arc;
 
 /// A kind of replicated resource. The implementing type is its working copy on the Raft core.
 pub(super) trait ResourceKind: Default {
-    /// The tables of its records. Each table belongs to one kind.
+    /// The tables of this kind's records. Each table belongs to one kind.
     const TABLES: &[Table];
-    /// The opcodes of its commands. Each opcode belongs to one kind.
+    /// The opcodes of this kind's commands. Each opcode belongs to one kind.
     const OPCODES: &[u8];
-    /// The cluster version that introduced it.
+    /// The cluster version that introduced this kind.
     const MIN_VERSION: u16;
-    /// Whether an external database, if one is configured, stores it instead of the Raft log.
+    /// True if an external database, when configured, stores this kind instead of the Raft log.
     const IN_DATABASE: bool;
 
-    /// Override it for commands that were added after the kind itself.
+    /// The cluster version that a command requires. Override for commands added after the kind
+    /// itself.
     fn required_version(_: &Command<'_>) -> u16 {
         Self::MIN_VERSION
     }
 
-    /// Override it for commands that go to the Raft log although the kind is in the database.
+    /// Returns true if the external database stores this command. Override for commands that go to
+    /// the Raft log although the kind is in the database.
     fn is_stored(_: &Command<'_>) -> bool {
         Self::IN_DATABASE
     }
@@ -57,7 +59,7 @@ pub(super) trait ResourceKind: Default {
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<bytes::Bytes>;
 
-    /// What readers see of the resources in [`Self::examples`].
+    /// Formats the reader-visible state of the resources in [`Self::examples`].
     #[cfg(any(test, feature = "sim"))]
     fn dump(&self, tables: &Tables) -> String;
 }

@@ -28,10 +28,10 @@ pub const OFFER_MS: u32 = 5_000;
 /// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
 
-/// Later times do not raise tokens further, which keeps them exact in a JSON number.
+/// Cap on the clock value that raises fencing tokens, so that they stay exact as JSON numbers.
 const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
-/// The state that does not belong to one lock.
+/// State shared by all locks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockHeader {
     /// The highest fencing token, waiter number or version so far.
@@ -69,7 +69,7 @@ impl Locks {
     }
 }
 
-/// Applies one command.
+/// The context for applying one lock command.
 struct Transaction<'a> {
     locks: &'a mut Locks,
     records: &'a mut Vec<Record>,
@@ -154,10 +154,11 @@ impl Transaction<'_> {
         let holder =
             self.locks.table.holder(key).filter(|it| *it.owner == *acquire.target.owner)?;
         let (is_duplicate, session) = match acquire.api {
-            // The client may have the response to either call, so cancelling one must not release.
+            // Detach the session: the client may have received either call's response, so
+            // cancelling one call must not release the lock.
             Api::Typed => (true, Session::NONE),
-            // A waiter does not know that it holds the lock if it lost the response with its
-            // connection.
+            // A waiter that lost the response along with its connection does not know that it holds
+            // the lock.
             Api::Nacos => {
                 let has_reconnected = holder.session != acquire.session;
                 (acquire.is_retry && !is_queued && has_reconnected, acquire.session)
@@ -189,7 +190,7 @@ impl Transaction<'_> {
     }
 
     fn end_session(&mut self, session: Session) -> LockOutcome {
-        // No lock advances until all claims are gone, or it could pass to the same session.
+        // Remove all claims before advancing any lock, or a lock could pass to the same session.
         let mut keys = Vec::new();
         for version in self.locks.table.session_versions(session) {
             if let Some(key) = self.locks.table.key_of(version).cloned() {
@@ -230,7 +231,8 @@ impl Transaction<'_> {
     }
 
     fn grant(&mut self, key: &LockKey, waiter: Claim) -> LockOutcome {
-        // A restore sets the counter back, but not the clock.
+        // Use the clock as a floor for tokens, because a restore from backup resets the counter but
+        // not the clock.
         let floor = self.at_ms.min(TOKEN_CLOCK_MS_MAX) * 1_000;
         self.locks.header.counter = self.locks.header.counter.max(floor);
         let (number, since_ms) = (self.next_number(), self.at_ms);
@@ -329,7 +331,7 @@ impl ResourceKind for Locks {
         *self = Self::default();
     }
 
-    /// Only the Raft core reads the locks themselves.
+    /// Publishes only the token counter; locks are read on the Raft core alone.
     fn publish(&mut self, cx: &mut ApplyContext) {
         self.events.clear();
         cx.tables.set_lock_counter(self.header.counter);

@@ -88,7 +88,7 @@ impl Namespaces {
         cx.done()
     }
 
-    /// The data in the namespace stays, as in Nacos. Deleting one that does not exist succeeds.
+    /// Deletes a namespace but keeps its data, as Nacos does. Succeeds if it does not exist.
     fn delete(&mut self, id: &str, cx: &mut ApplyContext) -> CommandReply {
         if self.0.remove(id).is_some() {
             cx.revision += 1;
@@ -139,7 +139,7 @@ impl ResourceKind for Namespaces {
         self.0.clear();
     }
 
-    /// Other cores read namespaces by querying the Raft core.
+    /// Nothing to publish: other cores read namespaces by querying the Raft core.
     fn publish(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]

@@ -5,8 +5,8 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{NAME_PART_BYTES_MAX, ServiceKey};
 use crate::naming::host::Host;
 
-/// One change. Its fields and sizes were validated before it was proposed. Whether services and
-/// instances exist is checked when it is applied.
+/// A change of services or persistent instances. Fields and sizes are validated before it is
+/// proposed; existence is checked when it is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NamingChange<'a> {
     /// Registers a persistent instance, or replaces the one with the same address.
@@ -68,7 +68,7 @@ pub struct ClusterDraft<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum EditMode {
-    /// Replaces all of it.
+    /// Replaces the whole override.
     Replace = 1,
     /// Replaces the given fields; metadata as a whole.
     Patch = 2,
@@ -207,7 +207,6 @@ impl<'a> HealthChanges<'a> {
 }
 
 impl<'a> InstanceRefs<'a> {
-    /// A list that [`InstanceRef::list`] encoded.
     pub fn new(list: &'a [u8]) -> Self {
         Self(list)
     }

@@ -1,4 +1,4 @@
-//! The store's view of the owners of AI resources. `src/ai/README.md` has the record's format.
+//! Tracks the owners of AI resources inside the store. `src/ai/README.md` has the record format.
 
 use crate::auth::private::{Claim, DataIds, PrivateConfigs};
 use crate::auth::resource::ResourceKind;
@@ -18,10 +18,11 @@ use std::sync::Arc;
 /// The owner precedes every field of unbounded size, so it is within this many bytes of a record.
 const HEAD_BYTES: usize = 4_096;
 
-/// The projections of private resources. It is derived from their records and never stored.
+/// Index of the configs and services that belong to private AI resources. Derived from their
+/// records and never stored.
 #[derive(Debug, Default)]
 pub(super) struct PrivateIndex {
-    /// By namespace and record.
+    /// Claims by namespace and record key.
     claims: BTreeMap<Box<str>, BTreeMap<ConfigKey, Vec<Arc<Claim>>>>,
     /// The namespaces whose claims differ from the published ones.
     changed: BTreeSet<Box<str>>,
@@ -29,7 +30,7 @@ pub(super) struct PrivateIndex {
 }
 
 impl PrivateIndex {
-    /// Call for every change of a config.
+    /// Updates the index. Must be called for every config change.
     pub fn update(&mut self, entry: &Entry) {
         let name = entry.key.name();
         if name.group != AI_RECORD_GROUP {
@@ -53,7 +54,8 @@ impl PrivateIndex {
         self.changed.extend(std::mem::take(&mut self.claims).into_keys());
     }
 
-    /// Call before the configs are published, so that no private one is ever readable.
+    /// Publishes the index. Must be called before the configs are published, so that a private
+    /// config is never readable.
     pub fn publish(&mut self, tables: &Tables) {
         if self.changed.is_empty() {
             return;
@@ -81,7 +83,8 @@ fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
         for version in versions.filter_map(|version| version["version"].as_str()) {
             keys.push((layout::version_group(prefix, name, version), DataIds::All));
         }
-        // Otherwise the config with this key is an application's.
+        // Claim the index config only while it is published; otherwise that key may belong to an
+        // application.
         if record["enabled"] == true && record["labels"]["latest"].is_string() {
             let (group, data_id) = layout::index_key(kind, name);
             keys.push((group, DataIds::One(data_id)));
@@ -128,7 +131,8 @@ fn head(record: &Variant) -> &[u8] {
 
 /// The records of the resources that a user owns.
 pub fn owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
-    // Escaping does not change these characters, so most records need not be decoded.
+    // Prefilter by the longest alphanumeric part of the name, which JSON escaping leaves unchanged,
+    // to avoid decoding most records.
     let plain = user.split(|it: char| !it.is_ascii_alphanumeric()).max_by_key(|it| it.len());
     let finder = memchr::memmem::Finder::new(plain.unwrap_or_default());
     let is_owned = |entry: &&Arc<Entry>| {
@@ -145,8 +149,8 @@ pub fn owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
     keys
 }
 
-/// The command that takes a resource from its owner; `None` if the user does not own it. It is
-/// rejected with a conflict if the record changes first.
+/// Builds the command that clears a resource's owner; `None` if `user` does not own it. The command
+/// is rejected with a conflict if the record changes first.
 pub fn release(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
     let entry = tables.get_any(key.name())?;
     let record = entry.formal.as_ref()?;

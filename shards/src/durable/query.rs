@@ -96,7 +96,7 @@ pub enum StateReply {
     Failed(String),
 }
 
-/// What follows the rows of a [`StateReply::Recent`].
+/// Tells whether older rows exist beyond those in a [`StateReply::Recent`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum OlderRows {
     #[default]
@@ -122,7 +122,7 @@ pub struct HistoryRow {
     pub id: u64,
     pub md5: Md5,
     pub details: PackedDetails,
-    /// Where the content is stored: that of an insert is the new one, otherwise the old one.
+    /// Where the row's content is stored: the new content for an insert, otherwise the old one.
     pub location: ContentLocation,
     /// The content, if it was requested and found.
     pub content: Option<String>,
@@ -198,7 +198,7 @@ impl HistoryRow {
 }
 
 impl HistoryGray {
-    /// `version` of its rule.
+    /// The `version` of the gray rule.
     pub const fn version(&self) -> &'static str {
         self.kind.version()
     }
@@ -214,7 +214,7 @@ pub struct RowsToRead {
     pub numbers: Vec<u64>,
     /// The current config, if it exists.
     pub entry: Option<Arc<Entry>>,
-    /// For [`StateQuery::Recent`].
+    /// Whether older rows remain; only used for [`StateQuery::Recent`].
     pub rest: OlderRows,
 }
 
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_for_recent_changes_continues_where_it_ended() {
+    fn recent_changes_query_resumes_from_its_cursor() {
         let mut fixture = ConfigFixture::new(Settings::default());
         for name in ["a", "b", "c"] {
             fixture.publish(name, "1");

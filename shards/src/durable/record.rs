@@ -147,8 +147,8 @@ pub fn read_history_key(key: &[u8]) -> Result<u64, DecodeError> {
     Ok(u64::from_be_bytes(key))
 }
 
-/// The records of a history row: the row itself, and its content unless that is stored elsewhere.
-/// Also returns its weight.
+/// Encodes a history row. Returns its record, its content record unless the content is stored
+/// elsewhere, and their total size.
 pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) {
     let draft = &row.draft;
     let mut writer = Writer::with_capacity(draft.details.schema.len() + row.comment.len() + 256);
@@ -190,15 +190,15 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) 
     (row, content_record, weight)
 }
 
-/// The weight of a row: the bytes of its records.
+/// Total size of a history row's records.
 fn row_size(row: &[u8], content_bytes: Option<usize>) -> RowSize {
     const KEY_BYTES: usize = size_of::<u64>();
     let content_size = content_bytes.map_or(0, |content| KEY_BYTES + 1 + content);
     RowSize::new(KEY_BYTES + row.len() + content_size, content_bytes.is_some())
 }
 
-/// Decodes the record of a history row. Returns the row, where its content is, and its weight. The
-/// row's content is empty unless it is in this record.
+/// Decodes the record of a history row. Returns the row, the location of its content, and its size.
+/// The row's content is empty unless it is inline.
 pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, RowSize), DecodeError> {
     let mut reader = Reader::new(value);
     let version = reader.u8()?;

@@ -32,33 +32,33 @@ use nacre_proto::text::Pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Persistent instances of one cluster, about 500 bytes of memory each. Further ones are rejected
-/// with 503. The limits here are part of the commands' semantics: they must be the same on all
+/// Maximum persistent instances in the whole cluster, at about 500 bytes each; further ones are
+/// rejected with 503. These limits are part of the commands' semantics and must be the same on all
 /// nodes.
 pub const INSTANCES_MAX: usize = 1_048_576;
 
-/// Persistent instances of one service. Each batch that changes the service copies its table, which
-/// takes a millisecond at this size.
+/// Maximum persistent instances per service. Each batch that changes the service copies its table,
+/// which takes a millisecond at this size.
 pub const INSTANCES_PER_SERVICE_MAX: usize = 131_072;
 
-/// Services that were created or configured explicitly. Their metadata is text from clients. The
+/// Maximum explicitly created or configured services, whose metadata comes from clients. The
 /// cleaner removes unused ones.
 pub const EXPLICIT_MAX: usize = 262_144;
 
-/// Clusters of one service with explicit settings.
+/// Maximum clusters with explicit settings per service.
 pub const CLUSTERS_PER_SERVICE_MAX: usize = 1_024;
 
-/// Instances with overrides.
+/// Maximum instance overrides in total.
 pub const OVERRIDES_MAX: usize = 262_144;
 
-/// Instances of one service with overrides.
+/// Maximum instance overrides per service.
 pub const OVERRIDES_PER_SERVICE_MAX: usize = 65_536;
 
-/// Metadata keys in one override. Successive changes can add many; one change has at most some
-/// thousand characters.
+/// Maximum metadata keys per override. One change is limited to a few thousand characters, but
+/// successive changes accumulate.
 pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 
-/// The working copy. Lives on the Raft core.
+/// The Raft core's working copy of services and persistent instances.
 #[derive(Debug)]
 pub(super) struct Services {
     slots: Box<[Vec<Arc<Entry>>]>,
@@ -117,8 +117,8 @@ impl Draft {
         replicated::find_instance(&self.instances, ip, port).ok()
     }
 
-    /// The explicit settings, or defaults if there are none. The defaults match the kind of its
-    /// instances.
+    /// Returns the explicit settings, or else defaults that are ephemeral unless the service has
+    /// persistent instances.
     fn explicit(&self) -> ExplicitSettings {
         match &self.explicit {
             Some(explicit) => (**explicit).clone(),
@@ -150,7 +150,6 @@ impl Services {
         std::mem::take(&mut self.touched).into_iter().collect()
     }
 
-    /// Loads one record of a checkpoint or snapshot.
     fn load_instance(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         let (service, instance) = record::read_instance(key, value)?;
         let draft = self.draft(&service);
@@ -163,7 +162,6 @@ impl Services {
         Ok(())
     }
 
-    /// Loads one record of a checkpoint or snapshot.
     fn load_metadata(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         match record::read_metadata(key, value)? {
             record::Metadata::Service(service, explicit) => {
@@ -344,7 +342,7 @@ impl Services {
         cx.done()
     }
 
-    /// The cluster does not matter. Removing an instance that does not exist succeeds.
+    /// Removes a persistent instance by address, in any cluster. Does nothing if it does not exist.
     fn deregister(&mut self, service: ServiceRef<'_>, ip: &str, port: i32, cx: &mut ApplyContext) {
         let key = service.key();
         let draft = self.draft(&key);
@@ -355,7 +353,7 @@ impl Services {
         cx.records.push(record::delete_instance(&key, ip, port));
     }
 
-    /// Ignores changes for registrations that were replaced since the check.
+    /// Applies health check results, ignoring those for registrations replaced since the check.
     fn set_health(&mut self, changes: HealthChanges<'_>, cx: &mut ApplyContext) {
         let mut has_changed = false;
         for change in changes.iter() {
@@ -449,7 +447,7 @@ impl Services {
         cx.done()
     }
 
-    /// Removing a service that does not exist succeeds.
+    /// Removes a service's explicit settings. Succeeds if the service does not exist.
     fn remove_service(
         &mut self,
         service: ServiceRef<'_>,

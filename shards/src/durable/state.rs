@@ -69,36 +69,35 @@ impl ReplicatedState {
         reply
     }
 
-    /// Call after each batch of applied entries, before their replies are sent. Makes the changes
-    /// visible to readers, and returns those that every core must be notified of.
+    /// Makes applied changes visible to readers, and returns those that every core must be notified
+    /// of. Call after each batch of entries, before sending their replies.
     pub fn publish(&mut self) -> Arc<[ConfigChange]> {
         self.kinds.publish(&mut self.cx);
         self.cx.ledger.flush();
         self.kinds.configs.take_changes(self.cx.scope)
     }
 
-    /// Call before [`ReplicatedState::publish`], which clears them. Returns the removed configs
-    /// with their authors.
+    /// Takes the removed configs with their authors. Call before [`ReplicatedState::publish`],
+    /// which clears them.
     pub fn take_removals(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
     }
 
-    /// Call before [`ReplicatedState::publish`], which clears them. Returns the grants and offers
-    /// to waiters.
+    /// Takes the lock grants and offers for waiters. Call before [`ReplicatedState::publish`],
+    /// which clears them.
     pub fn take_lock_events(&mut self) -> Vec<locks::LockEvent> {
         std::mem::take(&mut self.kinds.locks.events)
     }
 
-    /// Call after [`ReplicatedState::publish`] or [`ReplicatedState::loaded`]. Returns the slots in
-    /// which services changed, whose owner cores must be notified. The next call returns none of
-    /// them again.
+    /// Takes the slots with changed services, whose owner cores must be notified. Call after
+    /// [`ReplicatedState::publish`] or [`ReplicatedState::loaded`].
     pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
         self.kinds.services.take_touched()
     }
 
-    /// Call before [`ReplicatedState::clear`]. While it returns `true`, pass every record of the
-    /// snapshot to [`ReplicatedState::preload`]. It does so only if memory may not suffice for both
-    /// states.
+    /// Advances the preload, which runs only if memory may not suffice for both the old and the new
+    /// state. Call before [`ReplicatedState::clear`]; while it returns `true`, pass every snapshot
+    /// record to [`ReplicatedState::preload`].
     pub fn next_preload_pass(&mut self) -> bool {
         self.cx.scope == StateScope::All && self.kinds.configs.next_preload_pass(&self.cx.tables)
     }
@@ -137,10 +136,9 @@ impl ReplicatedState {
         self.kinds.load(record.table, &record.key, value, &mut self.cx)
     }
 
-    /// Call after the last [`ReplicatedState::load`]. Publishes the state to readers. At the first
-    /// start they see it once the log after the checkpoint was replayed ([`Tables::set_ready`]).
-    /// Returns the changes that every core must be notified of; there are none at the first start,
-    /// because there are no listeners.
+    /// Finishes loading and publishes the state; call after the last [`ReplicatedState::load`]. At
+    /// the first start, readers see it only once the log has been replayed ([`Tables::set_ready`]).
+    /// Returns the changes that every core must be notified of, which are none at the first start.
     pub fn loaded(&mut self) -> Arc<[ConfigChange]> {
         self.kinds.loaded(&self.cx);
         self.publish()
@@ -188,7 +186,7 @@ impl ReplicatedState {
         &self.kinds.identity.working
     }
 
-    /// By name of the kind: what readers see of its example resources.
+    /// Returns each resource kind's name and the reader-visible state of its examples.
     #[cfg(any(test, feature = "sim"))]
     pub fn dump(&self) -> Vec<(&'static str, String)> {
         self.kinds.dump(&self.cx)

@@ -1,4 +1,5 @@
-//! Rows that a database holds instead of the log: configs, namespaces, quotas, users.
+//! Rows that an external database stores instead of the Raft log: configs, namespaces, quotas and
+//! users.
 //!
 //! The database thread reads rows and evaluates commands with a [`ScratchState`]; the Raft core
 //! loads the resulting rows into the [`ReplicatedState`] that readers see. So a command has the
@@ -27,7 +28,7 @@ use std::sync::Arc;
 /// The current state of one row; `None`, or an empty list, if it was deleted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StoredRow {
-    /// With its gray variants, in the order of [`sorted`].
+    /// A config with its gray variants, in the order of [`sorted`].
     Config {
         key: ConfigKey,
         formal: Option<Variant>,
@@ -53,7 +54,7 @@ pub enum StoredRow {
 }
 
 impl StoredRow {
-    /// The deletion of this row.
+    /// Returns the row that represents the deletion of this one.
     pub fn deleted(&self) -> Self {
         match self {
             Self::Config { key, .. } => {
@@ -69,7 +70,7 @@ impl StoredRow {
     }
 }
 
-/// Gray variants in the order in which their rules are tried.
+/// Sorts gray variants into the order in which their rules are tried.
 pub fn sorted(mut grays: Vec<Gray>) -> Box<[Gray]> {
     entry::sort(&mut grays);
     grays.into()
@@ -189,15 +190,12 @@ impl Default for ScratchState {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct QuotaUsage {
     pub total: usize,
-    /// Those of the config's namespace.
+    /// Number of formal configs in the command's namespace.
     pub in_namespace: usize,
 }
 
 impl ScratchState {
-    /// Applies a command to `rows`: all rows that it depends on.
-    ///
-    /// # Errors
-    /// A record that the command has written cannot be decoded, which is a bug.
+    /// Applies a command to `rows`, which must include every row that it depends on.
     pub fn evaluate(
         &mut self,
         command: &Command<'_>,
@@ -237,7 +235,7 @@ impl ScratchState {
                     let number = record::read_history_key(&record.key)?;
                     history.push(HistoryRow::read(number, value, false)?);
                 }
-                // Follows the row of history that it belongs to.
+                // A content record directly follows the history row that it belongs to.
                 Table::HistoryRow => {
                     let value = record.value.as_deref().ok_or("a deleted row of history")?;
                     let row = history.last_mut().ok_or("a content without its row")?;
@@ -257,7 +255,7 @@ impl ScratchState {
                     }));
                 }
                 Table::Identity => rows.push(self.identity_row(&record.key)?),
-                // The revision, and kinds that the database does not store.
+                // Ignore the revision record and the kinds that the database does not store.
                 _ => {}
             }
         }

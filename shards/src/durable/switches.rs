@@ -17,7 +17,7 @@ const KEY: &[u8] = b"switches";
 #[derive(Debug, Default)]
 pub(super) struct SwitchState {
     values: SwitchValues,
-    /// Whether there are changes not yet published to readers.
+    /// True if there are changes that have not been published to readers.
     dirty: bool,
 }
 

@@ -30,7 +30,7 @@ pub const NO_HISTORY: u16 = 4;
 
 const KEY: &[u8] = b"version";
 
-/// Why this binary cannot apply a committed command.
+/// The reason this binary cannot apply a committed command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedError {
     /// The command, or a part of it, has an unknown encoding.
@@ -41,7 +41,8 @@ pub enum UnsupportedError {
     Version(u16),
 }
 
-/// Checks that this binary applies a committed command as its proposer does.
+/// Checks that this binary can apply a committed command in the same way as the node that proposed
+/// it.
 ///
 /// # Errors
 /// On error the node must halt: skipping the command would make its state diverge.
@@ -106,7 +107,7 @@ impl ResourceKind for ClusterVersion {
         *self = Self::default();
     }
 
-    /// Only the Raft core reads the version.
+    /// Does nothing: only the Raft core reads the version.
     fn publish(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_only_rises_and_is_loaded_from_its_record() {
+    fn cluster_version_never_decreases_and_loads_from_its_record() {
         let mut state = ReplicatedState::new(Arc::default());
         assert_eq!((state.cluster_version(), raise(&mut state, INITIAL)), (INITIAL, vec![]));
         let records = raise(&mut state, 2);

@@ -10,7 +10,7 @@ pub struct ProbeId {
     pub generation: u32,
 }
 
-/// A probe to send now. Its [`ProbeOutcome`] must be reported in every case.
+/// A probe to send now. The caller must always report its [`ProbeOutcome`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
     pub id: ProbeId,
@@ -42,16 +42,16 @@ pub enum ProbeOutcome {
     NotSent,
 }
 
-/// Why an instance is not checked and keeps its health.
+/// The reason an instance is not probed. Its health status stays unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum SkipReason {
-    /// The policy forbids its address.
+    /// The policy forbids the instance's address.
     Forbidden,
-    /// It has a host name instead of an address. Names are not resolved, because whoever controls
-    /// the name could direct probes to any address.
+    /// The instance has a host name instead of an IP address. Names are not resolved, because the
+    /// name's owner could direct probes to any address.
     Name,
-    /// Its cluster has a checker or port that cannot be used.
+    /// The instance's cluster has an unusable checker or port.
     Checker,
 }
 

@@ -1,5 +1,5 @@
-//! Decides which addresses health checks may probe. Any client that may register can name any
-//! address, so probes must not reach what only this host can reach, as they did in Nacos.
+//! Decides which addresses health checks may probe. A client can register any address, so probes
+//! must not reach endpoints that are private to this host, as they did in Nacos.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -49,7 +49,7 @@ impl Network {
         (bits <= bits_max).then_some(Self { address, bits })
     }
 
-    /// Whether the address is in the range. False for addresses of the other family.
+    /// Returns true if `ip` is in the range. An address of the other IP version never is.
     pub fn contains(&self, ip: IpAddr) -> bool {
         match (self.address, ip) {
             (IpAddr::V4(network), IpAddr::V4(ip)) => {

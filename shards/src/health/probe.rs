@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Maximum size of a check's strings: path and headers, or login and command. Longer ones are
-/// rejected when they are set; existing ones are not checked.
+/// Maximum total size of a check's strings: path and headers, or login and command. Longer checks
+/// are rejected when set, and skipped if already stored.
 pub const PROBE_TEXT_BYTES_MAX: usize = 4_096;
 
 /// Headers that only the probe itself sets.
@@ -73,10 +73,8 @@ pub enum ProbeError {
 }
 
 impl Probe {
-    /// A command for MySQL.
-    ///
-    /// # Errors
-    /// The command is empty, or a string is too long or contains a NUL.
+    /// Creates a MySQL probe. Fails if the command is empty, or a string is too long or contains a
+    /// NUL.
     pub fn query(user: &str, password: &str, command: &str) -> Result<Self, ProbeError> {
         if command.trim().is_empty() {
             return Err(ProbeError::MissingCommand);
@@ -91,10 +89,8 @@ impl Probe {
         Ok(Probe::Query(Arc::new(Query { user, password, command })))
     }
 
-    /// A GET request with this path (blank means `/`) and these headers, `name:value|name:value`.
-    ///
-    /// # Errors
-    /// If the path or a header could not be part of a single request.
+    /// Creates an HTTP GET probe. A blank `path` means `/`; `headers` has the form
+    /// `name:value|name:value`. Fails if either would produce an invalid request.
     pub fn get(path: &str, headers: &str) -> Result<Self, ProbeError> {
         Get::new(path, headers).map(|get| Probe::Get(Arc::new(get)))
     }
@@ -151,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_has_a_command_and_hides_its_password() {
+    fn mysql_probe_rejects_invalid_input_and_redacts_its_password() {
         let long = "x".repeat(4_096);
         for (user, password, command, expected) in [
             ("u", "p", " ", "requires cmd"),

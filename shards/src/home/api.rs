@@ -32,7 +32,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let waiter = Waiter::for_ticket(self.cx.conns.table().home(), ticket);
-        // These work while the node is starting or stopping, too.
+        // These calls are also served while the node is starting or stopping.
         let call = match call {
             Call::Inspection { core, query: inspection } => {
                 return self.send_to(
@@ -85,7 +85,6 @@ impl HomeState {
         Ok(())
     }
 
-    /// Sends a request to the given core.
     fn send_to(
         &mut self,
         core: Core,
@@ -202,7 +201,7 @@ mod tests {
         let effects =
             bench.owner_reply(CoreReply::ApiReply { waiter: *waiter, result: CallResult::Done });
         assert_eq!(effects, [Effect::ApiReply { ticket: 7, result: CallResult::Done }]);
-        // Responses to other requests can go to a ticket, too.
+        // A `CoreReply::Response` can also be addressed to a ticket.
         call(&mut bench, 9, delete());
         let waiter = Waiter::for_ticket(Home(Core(0)), 9);
         let effects =

@@ -1,6 +1,6 @@
-//! Handling of unary calls, from row 1 on (`grpc-protocol.md` 4): checks the state of the node and
-//! the connection, the body, permissions and limits, and sends the request to its owner core. Rows
-//! 0 and 3 need no state and are handled before.
+//! Handles unary calls (`grpc-protocol.md` 4): checks the state of the node and the connection, the
+//! body, permissions and limits, and sends the request to its owner core. The stateless checks have
+//! already run in the gRPC layer.
 
 use crate::auth::Denial;
 use crate::home::conns::Connections;
@@ -22,7 +22,8 @@ use nacre_proto::request::{Kind, Module, Request};
 use std::borrow::Cow;
 
 impl Connections {
-    /// `ServerCheckRequest`, row 2. It needs no setup and does not count as activity.
+    /// Responds to a `ServerCheckRequest`, which needs no connection setup and does not count as
+    /// activity.
     pub(crate) fn server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
         let body = match self.get(waiter.conn) {
             None => return,
@@ -56,8 +57,8 @@ impl Connections {
         self.respond_after(waiter, body, delay_ms, turn);
     }
 
-    /// Rows 1 and 4: returns the connection if it may make calls. Otherwise sends the error
-    /// response.
+    /// Returns the connection if the node has started and the connection is registered. Otherwise
+    /// sends the error response.
     pub(crate) fn require_registered(
         &mut self,
         env: &mut Env,
@@ -78,7 +79,8 @@ impl Connections {
         self.get_mut(waiter.conn)
     }
 
-    /// Sends the response for an error after row 8. Error code 503 is delayed by a second.
+    /// Sends the error response for a request that its handler rejected. Error code 503 is delayed
+    /// by a second.
     pub(crate) fn reject(
         &mut self,
         env: &mut Env,
@@ -167,7 +169,8 @@ impl HomeState {
         }
     }
 
-    /// Sends a read that the HTTP API also offers. `write` encodes the response.
+    /// Sends a read-only call, shared with the HTTP API, to the core that has the data. `write`
+    /// encodes the response.
     pub(crate) fn read(
         &mut self,
         waiter: Waiter,
@@ -218,7 +221,7 @@ impl HomeState {
 /// Nacos' CLIENT_DISCONNECT.
 const NOT_NAMING: i32 = -401;
 
-/// The response of row 1.
+/// The error response sent while the node is starting.
 fn starting() -> Body {
     response::naming::error(300, "Server is starting,please try later.")
 }

@@ -114,7 +114,7 @@ impl ConfigListeners {
         self.polls.cancel(ticket, &cx.env.config_tables);
     }
 
-    /// Starts counting the polls that follow each change.
+    /// Starts a delivery receipt for each change, which counts the long polls that fetch it.
     pub(crate) fn begin_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
         for change in changes.iter().filter(|change| change.notifies) {
             self.polls.receipts.begin(&change.key, turn);

@@ -39,7 +39,7 @@ pub struct Connections {
     profiles: Interner<Profile>,
     connection_users: ConnectionUsers,
     storm: SetupRate,
-    /// While the server is stopping: the first slot whose connection was not yet notified.
+    /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_from: u32,
     /// Running time in ms until which a disconnect is attributed to a stall of this process.
     stall_window_until_ms: u64,
@@ -158,7 +158,7 @@ impl Connections {
         self.table.get_mut(waiter.conn)?.links.as_deref_mut()
     }
 
-    /// Whether a connection's pushes are subject to a user's permissions.
+    /// Returns true if the connection has a user, whose permissions restrict its pushes.
     pub(crate) fn has_user(&self, slot: u32) -> bool {
         self.table.at(slot).is_some_and(|connection| connection.user != END)
     }

@@ -50,7 +50,7 @@ pub trait FuzzyModule {
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
-    /// Whether the connection in this slot may learn of a change of a name that it watches.
+    /// Returns true if this change of a watched name may be sent to the connection in this slot.
     fn discloses(_: &mut Context, _slot: u32, _: &Self::Name, _: NameChange) -> bool {
         true
     }
@@ -167,7 +167,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// The connection was closed: removes its watches.
+    /// Removes the watches of a closed connection.
     pub(crate) fn leave_patterns(
         &mut self,
         cx: &mut Context,
@@ -322,7 +322,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         Ok(())
     }
 
-    /// A timer entry of a connection's messages expired.
+    /// Handles the timer of a connection's pending messages: queues the connection for sending.
     pub(crate) fn fuzzy_due(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {

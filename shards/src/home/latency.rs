@@ -1,4 +1,4 @@
-//! The time from a change to each client's acknowledgement of its push.
+//! Measures the time from a change to each client's acknowledgement of its push.
 //!
 //! A subscription has no space for a timestamp, so the times of recent changes are in one
 //! direct-mapped table, by topic and revision. Nothing here affects what is pushed.
@@ -31,11 +31,11 @@ struct ChangeTime {
 /// The times of recent changes on one home core.
 #[derive(Debug, Default)]
 pub(crate) struct PushLatency {
-    /// When the current turn began; wraps.
+    /// Start time of the current turn. Wraps around.
     pub turn_us: u32,
     /// The last acknowledgement, until the driver takes it.
     pub delivery: Option<Delivery>,
-    /// Empty until the first change.
+    /// The direct-mapped table of change times; allocated on the first change.
     times: Vec<ChangeTime>,
 }
 
@@ -44,7 +44,7 @@ impl PushLatency {
         self.delivery = Some(Delivery { module, changed_us: self.get(topic, revision) });
     }
 
-    /// The topic with this hash has received a new revision.
+    /// Records the time of a topic's new revision. `topic` is the topic's hash.
     pub fn changed(&mut self, topic: u64, revision: u64) {
         if self.times.is_empty() {
             self.times = vec![ChangeTime::default(); CHANGE_TIMES];

@@ -39,9 +39,9 @@ pub struct Subscriptions<M: PushModule> {
     /// Individual subscriptions to check. May contain indexes that were removed or reused; checking
     /// them is harmless.
     ready: VecDeque<u32>,
-    /// Topics whose subscribers are being notified, round-robin. May contain stale indexes, too.
+    /// Round-robin queue of topics whose subscribers are being notified. May contain stale indexes.
     fanning: VecDeque<u32>,
-    /// Replaces `ready` and `fanning` for large topics.
+    /// Queues and paces large topics, which bypass `ready` and `fanning`.
     window: Window,
     ledger: Ledger,
     filters: M::Filters,

@@ -3,8 +3,8 @@
 //! Every request reserves capacity for its response, so their number is limited for each pair of
 //! cores.
 //!
-//! * Mandatory requests (a disconnect, the end of an interest) wait here without a limit. There is
-//!   at most one for each thing that clients hold.
+//! * Mandatory requests (a disconnect, the end of an interest) are queued without a limit. There is
+//!   at most one per publication, subscription or other client resource.
 //! * Optional requests wait behind them, and are rejected beyond their share. So when many clients
 //!   disconnect at once, the calls of others are delayed, not rejected.
 //!
@@ -31,7 +31,7 @@ pub struct CoreQueues {
     queued: usize,
     /// For each queue, how many of the waiting requests are optional.
     optional: Vec<u32>,
-    /// [`crate::settings::PlantedBug::WaitingIsOvertaken`].
+    /// Enables [`crate::settings::PlantedBug::WaitingIsOvertaken`].
     overtakes: bool,
 }
 
@@ -60,8 +60,8 @@ impl CoreQueues {
         Self { overtakes, ..self }
     }
 
-    /// Whether an optional request to `to` is accepted now. It is sent or queued; the queue holds
-    /// at most as many optional requests as may be in flight.
+    /// Returns true if an optional request to `to` can be sent or queued now. The queue holds at
+    /// most as many optional requests as may be in flight.
     pub fn has_capacity(&mut self, to: Owner, turn: &mut Turn<'_>) -> bool {
         if to.0 == self.core {
             return true;
@@ -127,7 +127,7 @@ impl CoreQueues {
         }
     }
 
-    /// How many more requests each core accepts now.
+    /// Returns, for each core, the number of further requests that it accepts now.
     pub fn credit(&self) -> impl Iterator<Item = usize> {
         let limit = self.limits.requests_max;
         let credit = move |(in_flight, waiting): (&u32, &VecDeque<QueuedRequest>)| {
@@ -146,12 +146,12 @@ impl CoreQueues {
         }
     }
 
-    /// Requests that wait for capacity.
+    /// The number of requests that wait for capacity.
     pub fn waiting(&self) -> usize {
         self.queued
     }
 
-    /// Requests to other cores that await a reply.
+    /// The number of requests to other cores that await a reply.
     pub fn in_flight(&self) -> usize {
         self.in_flight.iter().map(|count| *count as usize).sum()
     }

@@ -41,12 +41,13 @@ pub(crate) struct UnaryCall<'a> {
     pub author: &'a str,
 }
 
-/// A type of request. No method has a default, so that a new type must decide on each.
+/// A unary request type. No method has a default, so that each new type must implement all of them
+/// explicitly.
 pub(crate) trait UnaryRequest {
-    /// The permission that it needs (`grpc-protocol.md` 9.1, 11); `None` if it needs none.
+    /// The required permission (`grpc-protocol.md` 9.1, 11), if any.
     fn permission(&self) -> Option<(Action, Resource<'_>)>;
 
-    /// Whether the connection gets changes pushed after the response.
+    /// Returns true if the request subscribes the connection to pushes.
     fn creates_subscription(&self) -> bool;
 
     /// Executes the request, or sends it to the core that can. The permission was checked before.
@@ -73,8 +74,8 @@ pub(crate) fn handler<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
 
 /// The permission that a request needs; `None` if it needs none.
 ///
-/// The contexts of a batch listen are checked one by one instead
-/// ([`config_batch_listen::retain`]); here only the first one counts.
+/// For a batch listen, this covers only the first context. [`config_batch_listen::retain`] checks
+/// them all.
 pub fn permission<'r>(request: &'r Request<'_>) -> Option<(Action, Resource<'r>)> {
     handler(request).permission()
 }

@@ -1,4 +1,4 @@
-//! The arguments of one call of the home side.
+//! The node's phase, and the time and output buffers passed to every home-side handler.
 
 use crate::message::CoreRequest;
 use crate::message::effect::{Effect, Effects};
@@ -15,7 +15,7 @@ pub enum Phase {
     Stopping,
 }
 
-/// The arguments and output buffers of one call of the shard.
+/// The current time and the output buffers of one call into the shard.
 pub struct Turn<'a> {
     pub now: Now,
     /// Running time: `tick_ms` without the stalls of this process.

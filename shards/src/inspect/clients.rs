@@ -23,11 +23,11 @@ use crate::naming::host::{Host, Publication};
 use crate::owner::OwnerState;
 use crate::owner::heartbeat::HeartbeatTable;
 
-/// Shown as the application of clients that sent none.
+/// The application name shown for clients that sent none.
 const NO_APP: &str = "unknown";
 
 impl Connections {
-    /// Connections, starting at a slot, or the one with this id.
+    /// Lists the connections from slot `from` on, or finds the one with `id`.
     pub(crate) fn inspect_connections(
         &self,
         clock: Clock,
@@ -193,7 +193,7 @@ impl Subscriptions<Configs> {
 }
 
 impl OwnerState {
-    /// What a connection publishes for these services.
+    /// Lists the instances that a connection publishes for these services.
     pub(crate) fn inspect_publications(
         &self,
         conn: ConnKey,
@@ -248,7 +248,8 @@ impl OwnerState {
         InspectionReply::Publishers { rows, next: None }
     }
 
-    /// Clients that send heartbeats, then those that poll; all, or those with one address.
+    /// Lists the clients that send heartbeats, then those that poll, optionally filtered by
+    /// address.
     pub(crate) fn inspect_addresses(
         &self,
         clock: Clock,
@@ -387,7 +388,7 @@ fn publisher_row(service: &ServiceKey, client: Client, host: &Host) -> Publisher
     }
 }
 
-/// Subscribers from a cursor on: connections, then pollers.
+/// Lists subscribers from a cursor on: connections first, then pollers.
 pub(crate) fn subscribers(
     home: &HomeState,
     owner: &OwnerState,

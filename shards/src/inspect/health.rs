@@ -1,4 +1,4 @@
-//! Why instances of one service are healthy or not.
+//! Reports what determines the health of a service's instances.
 
 use crate::inspect::Clock;
 use crate::key::{ClientKey, ConnKey, ServiceKey};
@@ -11,8 +11,8 @@ use crate::owner::OwnerState;
 use std::collections::HashMap;
 
 impl OwnerState {
-    /// Finds instances by address: among what clients publish, from one position on, then among
-    /// persistent ones.
+    /// Looks up the health source of each address: first in publications, from position `from` on,
+    /// then in persistent instances.
     pub(crate) fn inspect_health(
         &self,
         clock: Clock,

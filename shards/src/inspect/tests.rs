@@ -79,7 +79,7 @@ fn trace_lists_pushes_and_their_outcomes() {
     let one = trace(&bench, &topic).subscribers.remove(0);
     assert!(matches!(one.stage, PushStage::Scheduled { .. }), "{:?}", one.stage);
     assert_eq!(one.pushes.last().unwrap().outcome, PushOutcome::Rejected);
-    // It is pushed again, and not acknowledged.
+    // The push is retried, and times out.
     bench.pass(20_000);
     let one = trace(&bench, &topic).subscribers.remove(0);
     let unanswered = one.pushes.iter().filter(|t| t.outcome == PushOutcome::TimedOut);
@@ -312,7 +312,7 @@ fn targets_are_paginated_without_duplicates() {
     assert_eq!(walk(Some("absent"), None), (0, 0, 1));
 }
 
-/// The response of a shard of a node with one core.
+/// Runs an inspection query on a single-core shard.
 fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> InspectionReply {
     use crate::message::call::Call;
     use crate::message::result::CallResult;
@@ -372,7 +372,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
     }
     let distinct: std::collections::HashSet<_> = ips.iter().collect();
     assert_eq!((ips.len(), distinct.len(), steps), (count as usize, count as usize, 3));
-    // What each of them publishes and polls, in several responses, too.
+    // The addresses of publishers and pollers are paginated, too.
     let (mut all, mut at) = (0, Some(Cursor::default()));
     while let Some(cursor) = at {
         let query = Inspection::Addresses { address: None, at: cursor };
@@ -383,7 +383,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
         at = next;
     }
     assert_eq!(all, 2 * count as usize);
-    // A page in the middle, of one service or of all with a matching name.
+    // Fetch a page from the middle, by exact service and by name match.
     let like = |service: &str| ServiceFilter::Like {
         namespace: "public".into(),
         group: "DEFAULT".into(),

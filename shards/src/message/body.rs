@@ -23,12 +23,12 @@ impl Body {
 /// message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json {
-    /// The same for every client.
+    /// Constant JSON, identical for every client.
     Static(&'static str),
-    /// For one client only.
+    /// JSON built for a single client.
     Owned(Vec<u8>),
-    /// A shared middle part (a `ServiceInfo`, a config's content) between two parts of this message
-    /// alone.
+    /// A shared middle part (a `ServiceInfo`, a config's content) with a per-message prefix and
+    /// suffix.
     Shared { before: InlineBytes, shared: Bytes, after: Cow<'static, [u8]> },
 }
 

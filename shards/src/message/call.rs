@@ -42,10 +42,10 @@ pub struct Poller {
     pub agent: Box<str>,
 }
 
-/// What must exist when instances are listed. Otherwise the call is rejected.
+/// The resource that must exist for an instance listing to succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MustExist {
-    /// For clients, an unknown service has no instances.
+    /// No requirement: an unknown service is listed as empty, as clients expect.
     Nothing,
     /// The service, and one of the clusters if it has instances.
     Service,
@@ -53,7 +53,7 @@ pub enum MustExist {
     Cluster,
 }
 
-/// Whether a search is ASCII case-sensitive, as Nacos' is.
+/// The ASCII case sensitivity of a search. Nacos' searches are case-sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Case {
     Sensitive,
@@ -141,7 +141,7 @@ pub enum Call {
         address: Address,
         instance: Option<Instance<'static>>,
     },
-    /// The instances. With `poller`, the caller also gets changes by datagram.
+    /// List instances. With `poller`, the caller also gets changes by datagram.
     List {
         name: Name,
         clusters: String,
@@ -149,7 +149,7 @@ pub enum Call {
         needs: MustExist,
         poller: Option<Poller>,
     },
-    /// The state of a service, as soon as its revision is higher than this one.
+    /// Wait for a state of the service with a revision higher than `after`.
     Watch {
         name: Name,
         after: u64,

@@ -103,7 +103,7 @@ pub struct InstanceAddr {
 }
 
 impl CheckedCall {
-    /// The service it is about; `None` if it is for a namespace's directory core.
+    /// The target service; `None` for calls to a namespace's directory core.
     pub fn service(&self) -> Option<&ServiceKey> {
         match self {
             CheckedCall::Names { .. }
@@ -133,11 +133,13 @@ pub struct Approved {
     pub command: Bytes,
 }
 
-/// What the owner core checks before a command is proposed. Only it knows what clients publish.
+/// A condition that the owner core checks before a command is proposed, because only the owner
+/// knows what clients publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precondition {
     Nothing,
-    /// No client publishes the service. Until the command is decided, clients may not either.
+    /// No client may publish ephemeral instances of the service, now or until the command is
+    /// decided.
     Persistent,
     /// The service exists, through clients or the Raft log.
     Exists,

@@ -76,7 +76,7 @@ pub enum Call {
 /// An atomic batch, not validated yet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchRequest {
-    /// Never blank.
+    /// The namespace of all items; never blank.
     pub namespace: String,
     /// The source whose baselines are recorded. Empty: none.
     pub source: String,
@@ -92,7 +92,7 @@ pub struct BatchItem {
     pub action: BatchAction,
     /// The MD5 that the config must have. Empty: it must not exist.
     pub base_md5: String,
-    /// Has no `cas_md5`. Actions other than a publish use only its name.
+    /// The config to publish, without `cas_md5`. Other actions use only its name.
     pub request: ConfigPublishRequest<'static>,
 }
 
@@ -138,7 +138,7 @@ pub struct WriteSource {
     pub client_ip: Box<str>,
     /// Empty while authentication is off.
     pub user: Box<str>,
-    /// One of the purposes for which a handler writes the response.
+    /// The origin of the write. Must be a purpose whose response the API handler encodes.
     pub purpose: Purpose,
 }
 
@@ -171,9 +171,8 @@ impl ChangedConfig {
 /// Selects the clients to query, and optionally a config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientQuery {
-    /// Address of the clients.
     pub client_ip: Box<str>,
-    /// Group key of a config; the clients also return what they hold of it.
+    /// Group key of a config. If set, the clients also report their cached copies of it.
     pub config: Option<Box<str>>,
 }
 
@@ -192,7 +191,7 @@ pub struct Poll {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PollItem {
     pub key: ConfigKey,
-    /// As the client sent it; empty if the client has no copy.
+    /// The MD5 as the client sent it; empty if the client has no copy.
     pub md5: Box<str>,
     /// The client sent a tenant, so the response contains it.
     pub with_tenant: bool,

@@ -11,7 +11,7 @@ use crate::message::{CoreReply, CoreRequest};
 use bytes::Bytes;
 use std::net::SocketAddr;
 
-/// Why a shard closes a connection. The metrics count each reason.
+/// The reason a shard closes a connection. The metrics count each reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CloseReason {
     /// The client was idle for too long and did not respond to the detection request.

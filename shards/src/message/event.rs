@@ -11,7 +11,7 @@ use std::sync::Arc;
 #[repr(u8)]
 pub enum Kind {
     Registered,
-    /// Its weight, metadata or another value has changed.
+    /// An instance's weight, metadata or another value changed.
     Updated,
     Removed,
     HealthChanged,
@@ -30,24 +30,24 @@ impl Kind {
     ];
 }
 
-/// Why an instance has changed.
+/// The cause of an instance change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// A client or an operator requested it.
+    /// A request from a client or an operator.
     Request,
-    /// The connection of its client has ended.
+    /// The client's connection ended.
     Disconnect,
-    /// Its heartbeats stopped or resumed.
+    /// The client's heartbeats stopped or resumed.
     Heartbeat,
     /// The result of health checks.
     HealthCheck,
-    /// Another node of the cluster has sent it, or has departed.
+    /// Another node replicated the change, or left the cluster.
     Node,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Event {
-    /// When this node applied the change, Unix ms.
+    /// The time at which this node applied the change.
     pub unix_ms: u64,
     pub kind: Kind,
     pub subject: Subject,
@@ -55,13 +55,13 @@ pub struct Event {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Subject {
-    /// An instance as it is now, or was last.
+    /// The instance's current state, or its last state if it was removed.
     Instance { service: ServiceKey, host: Host, cause: Cause },
     Config {
         key: ConfigKey,
         /// Name of the gray variant; empty for the formal config.
         gray: Box<str>,
-        /// Absent when it was removed.
+        /// The content's MD5; `None` if the config was removed.
         md5: Option<Md5>,
         author: Author,
     },
@@ -89,9 +89,9 @@ impl Event {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EventFilter {
-    /// All when empty.
+    /// Namespaces to include; empty matches all.
     pub namespaces: Arc<[Box<str>]>,
-    /// All when empty.
+    /// Event kinds to include; empty matches all.
     pub kinds: Vec<Kind>,
 }
 
@@ -106,7 +106,7 @@ impl EventFilter {
 /// A position in the journal of one core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// Differs for each journal.
+    /// Unique id of the journal.
     pub journal: u64,
     /// Number of the next event.
     pub number: u64,
@@ -124,7 +124,7 @@ pub struct EventRead {
 #[derive(Debug, Clone, PartialEq)]
 pub struct EventPage {
     pub events: Vec<Arc<Event>>,
-    /// Where to continue.
+    /// The position at which the next read continues.
     pub next: Position,
     /// Events after the requested position were overwritten. The reader continues at `next`, and
     /// catches up by reading the state after this reply.

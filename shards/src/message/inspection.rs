@@ -48,7 +48,7 @@ pub enum Inspection {
         topic: Topic,
         from: u32,
     },
-    /// The counts of the long polls here since each recent change of a config.
+    /// This core's long poll counts since each recent change of a config.
     PollReceipts {
         config: ConfigKey,
     },
@@ -84,7 +84,7 @@ pub enum Inspection {
         conn: ConnKey,
         from: Option<u32>,
     },
-    /// What a connection publishes for these services, which this core owns.
+    /// The instances that a connection publishes for these services, which this core owns.
     Publications {
         conn: ConnKey,
         services: Vec<ServiceKey>,
@@ -95,8 +95,8 @@ pub enum Inspection {
         service: ServiceKey,
         at: clients::Cursor,
     },
-    /// Clients without a connection on this core, all or one: what they publish, then what they
-    /// poll.
+    /// The publications and polls of connectionless clients on this core, optionally filtered by
+    /// address.
     Addresses {
         address: Option<clients::Address>,
         at: clients::Cursor,
@@ -182,7 +182,7 @@ pub enum InspectionReply {
         rows: Vec<ClientRow>,
         next: Option<u32>,
     },
-    /// For `Subscribers` and `Listeners`, in the order of the query.
+    /// Counts for `Subscribers` or `Listeners`, in the order of the query.
     Numbers(Vec<u32>),
     Events(EventPage),
     /// Number of the latest change.
@@ -193,9 +193,10 @@ pub enum InspectionReply {
         rows: Vec<clients::ConnectionRow>,
         next: Option<u32>,
     },
-    /// In the order of the query, each with the time of its last activity, Unix ms.
+    /// Connection ids in the order of the query, each with the time of its last activity in Unix
+    /// ms.
     Ids(Vec<(String, u64)>),
-    /// Each with the position of its instance in the query.
+    /// Health sources, each with the index of its instance in the query.
     Health {
         found: Vec<(usize, health::HealthSource)>,
         next: Option<u32>,
@@ -204,12 +205,12 @@ pub enum InspectionReply {
         services: Vec<ServiceKey>,
         next: Option<u32>,
     },
-    /// Each with the md5 of the client's copy.
+    /// Configs, each with the MD5 of the client's copy.
     Listened {
         rows: Vec<(ConfigKey, Option<Md5>)>,
         next: Option<u32>,
     },
-    /// For `Publications` and `Publishers`.
+    /// The reply to `Publications` and `Publishers`.
     Publishers {
         rows: Vec<clients::PublisherRow>,
         next: Option<clients::Cursor>,
@@ -218,7 +219,7 @@ pub enum InspectionReply {
         rows: Vec<clients::AddressRow>,
         next: Option<clients::Cursor>,
     },
-    /// For `Subscribed` and `SubscriberRows`.
+    /// The reply to `Subscribed` and `SubscriberRows`.
     SubscriberRows {
         rows: Vec<clients::SubscriberRow>,
         next: Option<clients::Cursor>,
@@ -240,11 +241,12 @@ pub struct ServiceRow {
     pub publishers: u32,
     pub revision: u64,
     pub persistent: bool,
-    /// Its name appears in lists: it has or had a publisher, or was created explicitly.
+    /// True if the service appears in name lists: it has or had a publisher, or was created
+    /// explicitly.
     pub listed: bool,
-    /// Whether any home core of this node is interested in its changes.
+    /// True if any home core of this node is interested in the service.
     pub watched: bool,
-    /// Clients without a connection that poll it here.
+    /// The number of connectionless clients that poll the service on this node.
     pub pollers: u32,
     pub protect_threshold: f32,
 }
@@ -254,7 +256,7 @@ pub struct ServiceRow {
 pub struct ClientRow {
     pub id: String,
     pub ip: String,
-    /// Empty before the setup, like the next three.
+    /// `version`, `app`, `module` and `tenant` are empty before the setup.
     pub version: Box<str>,
     pub app: Box<str>,
     pub module: &'static str,
@@ -262,9 +264,9 @@ pub struct ClientRow {
     pub publishes: u32,
     pub subscribes: u32,
     pub listens: u32,
-    /// Milliseconds since its last activity.
+    /// Time since the client's last activity.
     pub idle_ms: u64,
-    /// Its unread output exceeds the limit, so nothing is pushed to it.
+    /// True if the client's unread output exceeds the limit, so that nothing is pushed.
     pub congested: bool,
 }
 
@@ -274,7 +276,7 @@ pub struct TopicTrace {
     /// Revision of the latest state known here. 0 if there is none, and for configs.
     pub revision: u64,
     pub subscribers: Vec<SubscriberTrace>,
-    /// For a config: its long polls, which are not in the trace.
+    /// The number of a config's long polls, which are not in the trace.
     pub polls: usize,
     pub next: Option<u32>,
     /// Pushes to clients that have disconnected, each with the millisecond part of the client's id.
@@ -290,11 +292,12 @@ pub struct SubscriberTrace {
     pub id: String,
     pub ip: String,
     pub app: Box<str>,
-    /// The revision it received last, in a response or push. 0 if there is none, and for configs.
+    /// The last revision sent to the subscriber, in a response or push. 0 if there is none, and for
+    /// configs.
     pub revision: u64,
-    /// For a listener: the md5 of the content it has.
+    /// Listeners only: the MD5 of the client's copy.
     pub md5: Option<Md5>,
-    /// For a listener: the md5 of the variant that its address, tag and labels select.
+    /// Listeners only: the MD5 of the variant that the client's address, tag and labels select.
     pub served: Option<Md5>,
     pub stage: PushStage,
     /// A newer state waits for the acknowledgement.
@@ -312,24 +315,24 @@ pub struct PollReceipt {
     pub tag: Box<str>,
     /// Identifies the variant that these clients are served, on all nodes.
     pub version: u64,
-    /// When the core learned of the change, Unix ms.
+    /// The time at which the core learned of the change, in Unix ms.
     pub changed_ms: u64,
-    /// Clients whose held poll the change made outdated.
+    /// The number of clients whose held poll the change made outdated.
     pub notified: u32,
     /// Clients that have polled with the new content.
     pub returned: u32,
     /// Polls that are held with the current content. Zero, except for the latest change.
     pub held: u32,
-    /// A poll arrived with other content.
+    /// True if a poll arrived with outdated content.
     pub has_outdated_poll: bool,
 }
 
 /// The push state of a subscriber.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushStage {
-    /// Its subscribe request waits for the owner core's response.
+    /// The subscribe request is waiting for the owner core's response.
     Requested,
-    /// Nothing was pushed yet; it has the state from the response.
+    /// Nothing was pushed yet; the client has the state from the response.
     Responded,
     /// The last push was acknowledged, or its acknowledgement is no longer awaited.
     Settled,
@@ -337,7 +340,7 @@ pub enum PushStage {
     Waiting { until_ms: u64 },
     /// A push failed or is delayed. It is sent at this time, Unix ms.
     Scheduled { at_ms: u64 },
-    /// The user no longer has the permission to read it.
+    /// The user has lost the read permission.
     Withheld,
 }
 
@@ -354,7 +357,7 @@ pub struct PushTrace {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushOutcome {
-    /// It was the response to a subscribe request, which needs no acknowledgement.
+    /// The entry is the response to a subscribe request, which needs no acknowledgement.
     Response,
     /// Not known yet, or no acknowledgement is expected.
     None,

@@ -7,12 +7,13 @@ use crate::durable::locks::claim::{Lock, LockKey};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockCall {
     Request(LockRequest),
-    /// A Nacos connection that may have claims has ended. `release`: its client closed it.
+    /// A Nacos connection that may hold or wait for locks has ended. `release` is true if the
+    /// client closed it.
     Disconnected {
         connection: u64,
         release: bool,
     },
-    /// The waiting call with this ticket was dropped. `release`: its client cancelled it.
+    /// The waiting call with this ticket was dropped. `release` is true if the client cancelled it.
     Cancelled {
         release: bool,
     },
@@ -31,11 +32,11 @@ pub struct LockRequest {
     pub key: LockKey,
     pub owner: Box<str>,
     pub action: LockAction,
-    /// `None` for the typed API.
+    /// The client's Nacos connection; `None` for the typed API.
     pub connection: Option<LockConnection>,
 }
 
-/// A `token` of 0 matches every grant.
+/// An operation on a lock. A `token` of 0 matches every grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockAction {
     Acquire { lease_ms: u32, wait_ms: u32, is_retry: bool },
@@ -47,7 +48,7 @@ pub enum LockAction {
 /// The connection of a Nacos client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockConnection {
-    /// Unique in the process.
+    /// The connection id, unique in the process.
     pub id: u64,
     /// The client's address if it sent no owner; otherwise empty.
     pub address: Box<str>,
@@ -67,7 +68,7 @@ pub enum LockReply {
         owner: Box<str>,
     },
     Keys(Vec<LockKey>),
-    /// Each lock with the number of all its waiters; an empty one if it is free.
+    /// Each requested lock with its total number of waiters. A free lock is empty.
     Locks(Vec<(Lock, usize)>),
 }
 

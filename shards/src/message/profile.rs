@@ -15,13 +15,13 @@ pub struct Profile {
     pub app: Box<str>,
     pub source: Source,
     pub module: Module,
-    /// As sent, up to [`PROFILE_BYTES_MAX`]. The rest is left out.
+    /// The labels as sent, truncated to [`PROFILE_BYTES_MAX`].
     pub labels: Box<[(Box<str>, Box<str>)]>,
     /// The client's ability table; `None` if it sent none.
     pub abilities: Option<Abilities>,
 }
 
-/// Names, each with whether the client supports it.
+/// Ability names, each with a flag that is true if the client supports it.
 pub type Abilities = Box<[(Box<str>, bool)]>;
 
 /// Label `source`.
@@ -34,7 +34,7 @@ pub enum Source {
     Other,
 }
 
-/// Label `module`. Decides who is a naming client; also used for the metrics.
+/// The setup's `module` label. Identifies naming clients, and labels the metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Module {
     Naming,
@@ -46,7 +46,7 @@ pub enum Module {
 }
 
 impl Module {
-    /// All, in the order of [`crate::counts::Counters::modules`].
+    /// All modules, in the order of [`crate::counts::Counters::modules`].
     pub const ALL: [Module; 5] =
         [Module::Naming, Module::Config, Module::Lock, Module::Ai, Module::Other];
 
@@ -61,14 +61,15 @@ impl Module {
         }
     }
 
-    /// Whether its connections are naming clients (`naming.md` 2.1).
+    /// Returns true if this module's connections are naming clients (`naming.md` 2.1).
     pub fn is_naming(self) -> bool {
         matches!(self, Module::Naming | Module::Ai)
     }
 }
 
 impl Profile {
-    /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
+    /// Returns true if the client's SDK may need more than 30 s to register again after a
+    /// reconnect.
     pub fn has_slow_redo(&self) -> bool {
         self.client_version.starts_with("Nacos-Python-Client")
     }
@@ -140,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_labels_and_abilities() {
+    fn profile_contains_setup_labels_and_abilities() {
         let setup = ConnectionSetupRequest {
             client_version: Some(text("Nacos-Java-Client:v3.1.1")),
             tenant: None,

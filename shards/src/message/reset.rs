@@ -1,4 +1,4 @@
-//! Making clients reconnect to another server.
+//! Requests that redirect clients to another server.
 
 use crate::key::ConnKey;
 
@@ -30,7 +30,7 @@ pub struct ServerAddr {
 }
 
 impl ServerAddr {
-    /// From a member's address, `HOST:PORT`.
+    /// Parses a member's address, `HOST:PORT`.
     pub fn from_member(address: &str) -> Option<Self> {
         address.rsplit_once(':').map(|(ip, port)| Self { ip: ip.into(), port: port.into() })
     }

@@ -38,7 +38,7 @@ pub enum CallResult {
         count: usize,
         services: Vec<ServiceKey>,
     },
-    /// A heartbeat of a known instance. Its client sends the next one after this time, ms.
+    /// The heartbeat's instance is known. The client sends its next heartbeat after `interval_ms`.
     Heartbeat {
         interval_ms: u32,
     },
@@ -48,7 +48,7 @@ pub enum CallResult {
     InstanceRefs(Vec<(InstanceAddr, bool)>),
     /// From an owner core to a home core only: the command is to be proposed to the Raft log.
     Approved(Approved),
-    /// A gRPC response, for calls that are the same over gRPC and HTTP.
+    /// An encoded gRPC response, for calls that gRPC and HTTP share.
     Body(crate::message::body::Body),
     /// The configs that changed since a long poll began; empty if it timed out.
     Changed(Vec<message::config::ChangedConfig>),
@@ -71,7 +71,7 @@ pub enum CallResult {
 
 /// The kind of a rejection. Each API has its own error for it.
 ///
-/// Nodes exchange the numbers, which are those of the HTTP statuses that Nacos uses.
+/// The discriminants are the HTTP statuses that Nacos uses, and are sent between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub enum ErrorKind {
@@ -86,7 +86,7 @@ pub enum ErrorKind {
     TooLarge = 413,
     /// An error of this server.
     Failed = 500,
-    /// This server does not have this function.
+    /// This server does not implement the feature.
     NotImplemented = 501,
     /// A limit is reached, or the node cannot serve yet. A later attempt may succeed.
     Busy = 503,
@@ -121,12 +121,12 @@ pub struct CallError {
     /// `code` in the envelope, for API versions that have one.
     pub code: Code,
     pub text: Cow<'static, str>,
-    /// From the parameter check: plain text in every API version.
+    /// True for parameter check errors, which are plain text in every API version.
     pub plain: bool,
     pub cause: Option<Unavailable>,
 }
 
-/// Why the replicated store did not execute a call, for callers that retry or explain it.
+/// The reason the replicated store did not execute a call, for callers that retry or explain it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unavailable {
     Write(CommitError),

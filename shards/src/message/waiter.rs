@@ -1,9 +1,9 @@
-//! Where a response goes, and of which type it is.
+//! The destination and the type of a response.
 
 use crate::key::{ConnKey, Home};
 use std::num::NonZeroU32;
 
-/// What a proposal is for. Determines the type of the response.
+/// The origin of a proposal, which determines the type of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// `ConfigPublishResponse`.
@@ -16,15 +16,16 @@ pub enum Purpose {
     Deregister,
     /// Internal: from an owner core's cleaner or health checks. There is no response to send.
     Maintenance,
-    /// For a call of the HTTP API, whose handler writes the response.
+    /// An HTTP API call, whose handler writes the response.
     Http,
-    /// Like `Http`, for one of several writes of one call: an import, a removal by ids.
+    /// One of several writes of an HTTP API call, such as an import or a removal by ids.
     HttpBulk,
-    /// For a call of the typed API.
+    /// A typed API call.
     TypedApi,
 }
 
-/// Where a response goes: a stream of a connection on its home core. Stream 0: no response is sent.
+/// The destination of a response: a stream of a connection on its home core. Stream 0 means that no
+/// response is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Waiter {
     pub conn: ConnKey,
@@ -32,23 +33,24 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// For a call of the HTTP API. Valid for any core request: the response becomes an
-    /// [`crate::message::effect::Effect::ApiReply`], a typed body as `CallResult::Body`.
+    /// Creates the waiter of an HTTP API call. Valid for any core request: the response becomes an
+    /// [`crate::message::effect::Effect::ApiReply`], and an encoded body becomes
+    /// `CallResult::Body`.
     pub const fn for_ticket(home: Home, ticket: u32) -> Self {
         Self { conn: ConnKey::from_ticket(home, ticket), stream: 1 }
     }
 
-    /// For a core's [verification round](crate::home::config::verify).
+    /// Creates the waiter of a core's [verification round](crate::home::config::verify).
     pub const fn for_verification(home: Home) -> Self {
         Self { conn: ConnKey::from_ticket(home, 0), stream: 2 }
     }
 
-    /// For a request on behalf of a connection that gets no response, such as a cleanup.
+    /// Creates a waiter for a connection's request that needs no response, such as a cleanup.
     pub const fn without_response(conn: ConnKey) -> Self {
         Self { conn, stream: 0 }
     }
 
-    /// For a core's internal request, whose response is dropped.
+    /// Creates a waiter for a core's internal request, whose response is dropped.
     pub const fn no_reply(home: Home) -> Self {
         Self::without_response(ConnKey::from_ticket(home, 0))
     }

@@ -22,16 +22,16 @@ pub struct Params<'a> {
     pub data_id: Option<&'a str>,
     pub service: Option<&'a str>,
     pub group: Option<&'a str>,
-    /// Comma-separated.
+    /// Comma-separated cluster names.
     pub clusters: Option<&'a str>,
-    /// One name.
+    /// A single cluster name.
     pub cluster: Option<&'a str>,
     pub ip: Option<&'a str>,
     pub port: Option<i64>,
     pub metadata: Option<&'a Pairs<'a>>,
 }
 
-/// Why a parameter is invalid. The messages are Nacos'.
+/// An invalid parameter. The messages are Nacos'.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParamError {
     #[error("{}", too_long(.name, *.max))]
@@ -49,7 +49,7 @@ pub enum ParamError {
     ClusterName(Box<str>),
 }
 
-/// Checks one set. `Err` is the reason, without the `Param check invalid:` before it.
+/// Validates a set of parameters. The error text lacks Nacos' prefix `Param check invalid:`.
 pub fn params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), ParamError> {
     check_field(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_namespace)?;
     check_field(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_group)?;
@@ -106,13 +106,13 @@ fn check_field(
     Ok(())
 }
 
-/// Absent, empty or only white space.
+/// Returns true if `text` is empty or only white space.
 pub fn is_blank(text: &str) -> bool {
     !text.as_bytes().first().is_some_and(u8::is_ascii_graphic)
         && text.chars().all(char::is_whitespace)
 }
 
-/// Whether a text has more UTF-16 units than this.
+/// Returns true if `text` has more than `units_max` UTF-16 units.
 pub fn is_longer(text: &str, units_max: usize) -> bool {
     // A UTF-16 unit is at least one byte of UTF-8.
     text.len() > units_max && text.encode_utf16().count() > units_max
@@ -123,7 +123,7 @@ fn is_namespace(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
 }
 
-/// `[a-zA-Z0-9-_:\.]*`, also of a dataId.
+/// Matches `[a-zA-Z0-9-_:\.]*`. Also used for dataIds.
 fn is_group(text: &str) -> bool {
     let extra = |byte| matches!(byte, b'_' | b'-' | b':' | b'.');
     text.bytes().all(|byte: u8| byte.is_ascii_alphanumeric() || extra(byte))
@@ -134,7 +134,7 @@ fn is_cluster(text: &str) -> bool {
     is_namespace(text)
 }
 
-/// Neither common Chinese characters nor white space.
+/// Accepts any text without common Chinese characters or white space.
 fn is_ip(text: &str) -> bool {
     is_plain(text) || !text.chars().any(|char| is_chinese(char) || is_java_space(char))
 }
@@ -169,12 +169,12 @@ fn is_java_space(char: char) -> bool {
     matches!(char, ' ' | '\t' | '\n' | '\u{b}' | '\u{c}' | '\r')
 }
 
-/// What Java's `.` does not match.
+/// Matches the line terminators that Java's regex `.` excludes.
 fn is_line_end(char: char) -> bool {
     matches!(char, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}')
 }
 
-/// Whether keys and values together exceed the limit; blank ones do not count.
+/// Returns true if the non-blank keys and values together exceed the limit.
 fn is_oversized(metadata: &Pairs<'_>, units_max: usize) -> bool {
     let bytes: usize = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes <= units_max {
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn other_name_checks_match_nacos() {
+    fn namespace_group_cluster_and_ip_checks_match_nacos() {
         type Set = fn(&str) -> Params<'_>;
         let namespace: Set = |text| Params { namespace: Some(text), ..Params::default() };
         let group: Set = |text| Params { group: Some(text), ..Params::default() };
@@ -291,14 +291,14 @@ mod tests {
             assert_eq!(reason(set(name, &at_limit)), None);
             assert_eq!(reason(set(name, &over)), Some(too_long(name, *max)));
         }
-        // Two units each.
+        // Each emoji is two UTF-16 units.
         let emojis = "😀".repeat(257);
         let input = Params { service: Some(&emojis), ..Params::default() };
         assert_eq!(reason(input), Some(too_long("serviceName", 512)));
     }
 
     #[test]
-    fn ports_and_metadata_have_ranges() {
+    fn out_of_range_port_and_oversized_metadata_are_rejected() {
         for (port, bad) in [(0, false), (65_535, false), (-1, true), (65_536, true)] {
             let input = Params { port: Some(port), ..Params::default() };
             assert_eq!(reason(input), bad.then(|| BAD_PORT.to_owned()));
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn first_failure_is_returned() {
+    fn first_invalid_parameter_is_reported() {
         let input = Params {
             namespace: Some("a.b"),
             service: Some("@"),

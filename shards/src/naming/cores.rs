@@ -1,4 +1,4 @@
-//! A set of cores, small because every service has two.
+//! A compact set of cores. Every service stores two of them.
 
 use crate::key::Core;
 
@@ -13,7 +13,7 @@ pub struct CoreSet {
 const _: () = assert!(size_of::<CoreSet>() <= 24);
 
 impl CoreSet {
-    /// True if it was not in the set.
+    /// Adds a core. Returns true if it was not in the set.
     pub fn insert(&mut self, core: Core) -> bool {
         let (word, bit) = self.locate(core, true).expect("room was made");
         let new = *word & bit == 0;
@@ -21,7 +21,7 @@ impl CoreSet {
         new
     }
 
-    /// True if it was in the set.
+    /// Removes a core. Returns true if it was in the set.
     pub fn remove(&mut self, core: Core) -> bool {
         let Some((word, bit)) = self.locate(core, false) else { return false };
         let was_present = *word & bit != 0;
@@ -42,7 +42,7 @@ impl CoreSet {
         self.low == 0 && self.high.iter().flatten().all(|word| *word == 0)
     }
 
-    /// In ascending order.
+    /// Iterates over the cores in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = Core> + '_ {
         let words = std::iter::once(self.low).chain(self.high.iter().flatten().copied());
         words.enumerate().flat_map(|(at, mut word)| {
@@ -77,7 +77,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behaves_like_a_set(
+        fn core_set_matches_btree_set(
             steps in proptest::collection::vec((0u16..300, any::<bool>()), 0..200)
         ) {
             let mut cores = CoreSet::default();

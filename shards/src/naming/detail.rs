@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceDetail {
     pub key: ServiceKey,
-    /// Whether it is for persistent instances.
+    /// True if the service is for persistent instances.
     pub persistent: bool,
-    /// `None` if none were set.
+    /// The explicit settings, if any were set.
     pub settings: Option<ServiceSettings>,
-    /// In the order of their names, each with its own or the default settings.
+    /// The clusters, sorted by name, each with its own or the default settings.
     pub clusters: Vec<Cluster>,
     pub instances: usize,
     pub healthy: usize,
@@ -61,7 +61,8 @@ impl ServiceDetail {
         }
     }
 
-    /// Whether so few instances are healthy that all are reported as healthy (`naming.md` 5.2).
+    /// Returns true if the protect threshold is reached, so that all instances are reported as
+    /// healthy (`naming.md` 5.2).
     pub fn is_protected(&self) -> bool {
         let threshold = self.settings.as_ref().map(|settings| settings.protect_threshold.max(0.0));
         let is_low = |threshold| self.healthy as f32 / self.instances as f32 <= threshold;

@@ -1,4 +1,4 @@
-//! Decimal digits without a heap allocation, where their count must be known first.
+//! Formats a number without a heap allocation, for callers that need its length before writing it.
 
 /// The decimal digits of a number, on the stack.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_length_fits() {
+    fn digits_match_to_string_up_to_u64_max() {
         for value in [0, 9, 10, 12_345, u64::MAX] {
             assert_eq!(Digits::new(value).as_str(), value.to_string());
         }

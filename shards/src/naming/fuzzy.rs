@@ -76,8 +76,8 @@ impl Part {
 }
 
 impl Pattern {
-    /// `None` with fewer than three parts; trailing empty parts do not count, as in Java's split. A
-    /// blank namespace means `public`, like everywhere in naming.
+    /// Parses a pattern. Returns `None` for fewer than three parts, ignoring trailing empty ones as
+    /// Java's `split` does. A blank namespace means `public`.
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts: Vec<&str> = text.split(">>").collect();
         while parts.last().is_some_and(|part| part.is_empty()) {

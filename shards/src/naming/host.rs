@@ -21,7 +21,8 @@ use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use std::hash::{Hash, Hasher};
 
-/// What one client publishes for one service. It replaces the client's previous publication.
+/// The instances that one client publishes for one service. Replaces the client's previous
+/// publication.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Publication {
     /// From `InstanceRequest`.
@@ -46,9 +47,10 @@ impl Publication {
         }
     }
 
-    /// What it counts against the memory budget and the instance quota.
+    /// The publication's charge against the memory budget and the instance quota.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// The publication's record and, at worst, that of a service with no other publisher.
+        /// Size of the publication's record plus, in the worst case, that of a service with no
+        /// other publisher.
         const RECORD_BYTES: usize = 256;
         let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
         let hosts = self.hosts().iter().map(|host| host.footprint(service));
@@ -76,25 +78,26 @@ pub struct Host {
     id_bytes: u32,
     metadata_bytes: u32,
     weight_bits: u64,
-    /// ip, cluster (empty: `DEFAULT`), instance id (empty: derived), metadata as JSON (empty:
-    /// none), then the JSON members after the metadata if they are not the default.
+    /// The concatenation of: ip, cluster (empty for `DEFAULT`), instance id (empty if derived),
+    /// metadata as JSON (empty if none), and any non-default JSON members that follow the metadata.
     text: Box<str>,
     healthy: bool,
     enabled: bool,
-    /// False: the client sent no ip; the member is absent.
+    /// False if the client sent no ip, which is then omitted from the JSON.
     has_ip: bool,
     /// No character in ip, cluster and id needs escaping.
     plain: bool,
-    /// Weight 1, healthy, enabled, ephemeral, in the default cluster, with an ip: [`USUAL`].
+    /// True if the host can be written with [`USUAL`]: weight 1, healthy, enabled, ephemeral, in
+    /// the default cluster, and with an ip.
     usual: bool,
     /// False: a persistent instance, stored in the Raft log.
     ephemeral: bool,
-    /// Whether it opts in to health checks over gRPC.
+    /// The instance's opt-in to gRPC health checks.
     opt_in: CheckOptIn,
     id: IdForm,
 }
 
-// There may be millions of them.
+// A node may hold millions of hosts.
 const _: () = assert!(size_of::<Host>() <= 48);
 const _: () = assert!(size_of::<Publication>() <= 48);
 
@@ -119,7 +122,7 @@ enum IdForm {
     Text,
     /// `ip#port#null#group@@service`: the client sent no cluster.
     Null,
-    /// `ip#port##group@@service`: the client sent an empty one.
+    /// `ip#port##group@@service`: the client sent an empty cluster.
     Empty,
     /// `ip#port#cluster#group@@service`.
     Cluster,
@@ -182,7 +185,8 @@ pub struct HeartbeatTimes {
 impl HeartbeatTimes {
     pub const DEFAULT: Self = Self { interval_ms: 5_000, timeout_ms: 15_000, delete_ms: 30_000 };
 
-    /// From reserved metadata; a value that is not all digits counts as absent (`naming.md` 4.2).
+    /// Reads the times from reserved metadata. A value that is not all digits counts as absent
+    /// (`naming.md` 4.2).
     pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
         let time =
             |key: &str, default: i64| metadata.get(key).and_then(parse_digits).unwrap_or(default);
@@ -263,13 +267,13 @@ impl Host {
         self.port
     }
 
-    /// Bytes of its strings.
     pub fn text_bytes(&self) -> usize {
         self.text.len()
     }
 
-    /// What it counts against the memory budget and the instance quota. That includes two service
-    /// lists, because the previous one is being sent while the next one is built.
+    /// The instance's charge against the memory budget and the instance quota. It counts the
+    /// instance in two service lists, because the previous list is still being sent while the next
+    /// is built.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
         /// Member names and default values in a list's JSON.
         const LISTED_BYTES: usize = 320;
@@ -278,7 +282,7 @@ impl Host {
         Amount { instances: 1, instance_bytes, ..Amount::default() }
     }
 
-    /// Its cluster, `DEFAULT` unless named.
+    /// The cluster name; `DEFAULT` if the client sent none.
     pub fn cluster(&self) -> &str {
         let start = usize::from(self.ip_bytes);
         match &self.text[start..start + usize::from(self.cluster_bytes)] {
@@ -295,7 +299,7 @@ impl Host {
         self.enabled
     }
 
-    /// Whether a client publishes it. If not, it is persistent and stored in the Raft log.
+    /// Returns true if a client publishes the instance, and false if it is persistent.
     pub fn ephemeral(&self) -> bool {
         self.ephemeral
     }
@@ -309,7 +313,7 @@ impl Host {
         &self.text[start..start + self.id_bytes as usize]
     }
 
-    /// As a JSON object of strings; empty if there is none.
+    /// The metadata as a JSON object of strings; empty if there is none.
     pub fn metadata(&self) -> &str {
         let start = self.id_end();
         &self.text[start..start + self.metadata_bytes as usize]

@@ -26,7 +26,7 @@ fn label(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().take(LABEL_BYTES_MAX).map(label_byte)
 }
 
-/// Namespace, and the labels of group and service. Equal ones have equal hashes.
+/// Hash key of a namespace, group and service. Names with equal labels hash equally.
 struct LabelKey<'a>([&'a str; 3]);
 
 impl Hash for LabelKey<'_> {

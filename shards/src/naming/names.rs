@@ -28,7 +28,7 @@ pub struct ServiceNames {
 #[derive(Debug, Default)]
 struct Block {
     keys: Vec<ServiceKey>,
-    /// The joined names, if they are cached.
+    /// The cached search text of the block's names.
     joined: Option<BlockText>,
 }
 
@@ -37,7 +37,7 @@ impl Block {
         Self { keys, joined: None }
     }
 
-    /// Drops the cached joined names.
+    /// Returns the keys for modification, and drops the cached search text.
     fn keys_mut(&mut self) -> &mut Vec<ServiceKey> {
         self.joined = None;
         &mut self.keys
@@ -179,7 +179,7 @@ impl ServiceNames {
         self.blocks[left].keys_mut().append(right.keys_mut());
     }
 
-    /// The names from a position on.
+    /// Iterates over the names from position `start` on.
     pub fn skipping(&self, start: usize) -> impl Iterator<Item = &ServiceKey> {
         let mut left = start;
         let mut at = 0;
@@ -190,7 +190,7 @@ impl ServiceNames {
         self.blocks[at..].iter().flat_map(|block| &block.keys).skip(left)
     }
 
-    /// The names from this text on, in order.
+    /// Iterates in order over the names that sort at or after `service`.
     pub fn starting_at<'a>(
         &'a self,
         service: &str,
@@ -205,10 +205,10 @@ impl ServiceNames {
         self.blocks.iter().flat_map(|block| &block.keys)
     }
 
-    /// Calls `found` with the names that contain a lower-case text in any ASCII case, in order.
-    /// Takes some 12 ns for each that does, 2 or 3 if the match is in a prefix or suffix shared
-    /// with its neighbour, and 2 to 4 for the others. At most `joins` blocks are newly joined,
-    /// which takes 10 or 20 µs each; `joins` is counted down.
+    /// Calls `found`, in order, with each name that contains the lower-case `text`, ignoring ASCII
+    /// case. A match costs about 12 ns (2 to 3 ns within a prefix or suffix shared with its
+    /// neighbour), and other names 2 to 4 ns. Builds the search text of at most `joins` blocks, 10
+    /// to 20 µs each, and decrements `joins`.
     pub fn search<'a>(
         &'a mut self,
         text: &Finder<'_>,
@@ -275,7 +275,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
         #[test]
-        fn behaves_like_an_ordered_set(
+        fn service_names_match_btree_set(
             steps in proptest::collection::vec((0u16..1_200, 0u8..5), 1..6_000),
             start in 0usize..1_300,
         ) {
@@ -318,7 +318,6 @@ mod tests {
             prop_assert!(list.is_empty() && list.blocks.is_empty());
         }
 
-        /// Names that share prefixes and suffixes in many ways, searched for any text.
         #[test]
         fn search_is_exact_for_names_with_shared_affixes(
             all in proptest::collection::btree_set("[ab]{0,3}-?[ab]{1,3}", 1..300),

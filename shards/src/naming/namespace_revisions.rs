@@ -21,7 +21,8 @@ impl NamespaceRevisions {
         &self.0[slot_of(namespace) as usize % COUNTERS]
     }
 
-    /// A query that is sent to the owner cores after this call sees every change that it counts.
+    /// Returns the namespace's revision. A query sent to the owner cores afterwards sees every
+    /// change that this revision counts.
     pub fn get(&self, namespace: &str) -> u64 {
         self.counter(namespace).load(Ordering::Acquire)
     }

@@ -1,4 +1,4 @@
-//! What each client publishes for one service, in the order of first registration.
+//! The publications of one service, in the order of first registration.
 
 use crate::key::ClientKey;
 use crate::naming::host::{Host, Publication};
@@ -15,7 +15,7 @@ const LINEAR_MAX: usize = 16;
 pub struct Publishers {
     entries: Vec<Entry>,
     live: u32,
-    /// How many have [`Flags::RETAINED`].
+    /// The number of publications with [`Flags::RETAINED`].
     retained: u32,
     /// The position of each client's entry. Kept only while there are many.
     index: Option<Box<Index>>,
@@ -34,16 +34,16 @@ struct Entry {
     publication: Option<Box<Publication>>,
 }
 
-// There is one for each publication.
+// There is one `Entry` per publication.
 const _: () = assert!(size_of::<Entry>() <= 24);
 
 /// The effect of [`Publishers::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PutOutcome {
     First,
-    /// With the number of instances it had before.
+    /// The publication replaced one with this many instances.
     Replaced(usize),
-    /// The same content as before.
+    /// The publication is unchanged.
     Same,
 }
 
@@ -140,8 +140,8 @@ impl Publishers {
         }
         let at = self.entries.len() as u32;
         if self.entries.len() == self.entries.capacity() {
-            // By a quarter, not double: otherwise each of a million services with ten publishers
-            // would carry six spare entries.
+            // Grow by a quarter instead of doubling: otherwise each of a million services with ten
+            // publishers would carry six spare entries.
             self.entries.reserve_exact((self.entries.len() / 4).max(2));
         }
         self.entries.push(Entry { client, version: 0, publication: Some(publication) });
@@ -156,7 +156,8 @@ impl Publishers {
         PutOutcome::First
     }
 
-    /// The number of instances withdrawn; `None` if the client published nothing.
+    /// Removes a client's publication. Returns its number of instances, or `None` if there was
+    /// none.
     pub fn withdraw(&mut self, client: ClientKey, hasher: &RandomState) -> Option<usize> {
         let at = self.find(client)?;
         let before = self.entries[at].publication.take();
@@ -173,8 +174,8 @@ impl Publishers {
         Some(before.map_or(0, |before| before.hosts().len()))
     }
 
-    /// Removes withdrawn entries. Called only after as many withdrawals, so the amortized cost is
-    /// low.
+    /// Removes withdrawn entries. Called only once they outnumber the live ones, so the amortized
+    /// cost is low.
     fn compact(&mut self, hasher: &RandomState) {
         self.entries.retain(|entry| entry.publication.is_some());
         self.entries.shrink_to_fit();

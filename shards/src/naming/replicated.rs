@@ -15,7 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// One service. Each part may be absent, but not all.
+/// The replicated state of one service. At least one of its parts is present.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     pub key: ServiceKey,
@@ -32,7 +32,7 @@ pub struct Entry {
 pub struct ExplicitSettings {
     /// Revision of the whole replicated state when this last changed.
     pub revision: u64,
-    /// Whether it was created for ephemeral instances.
+    /// True if the service was created for ephemeral instances.
     pub ephemeral: bool,
     pub settings: ServiceSettings,
     /// Sorted by name.
@@ -68,10 +68,10 @@ impl PersistentInstance {
 }
 
 /// The log index of the last registration that changed nothing; 0 if this node has applied none.
-/// It shows `nacre bridge` that a client has moved here.
+/// `nacre bridge` uses it to detect that a client has moved to this cluster.
 ///
-/// It is not replicated state: it is not stored or compared, so such a registration still costs no
-/// record, no copy of the table and no push.
+/// The index is neither stored nor compared, so such a registration still costs no record, no table
+/// copy and no push.
 #[derive(Default)]
 pub struct Renewal(AtomicU64);
 
@@ -125,13 +125,13 @@ pub const TCP: &str = r#"{"type":"TCP"}"#;
 /// How the instances of a cluster are health-checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Checker {
-    /// Healthy if it accepts a TCP connection.
+    /// An instance is healthy if it accepts a TCP connection.
     Tcp,
     /// `GET path` with headers `k:v|k:v`; both are empty by default.
     Http { path: Box<str>, headers: Box<str>, expected_code: i64 },
     /// No check; the health is set through the API.
     None,
-    /// Healthy if it executes a MySQL command.
+    /// An instance is healthy if it executes a MySQL command.
     Mysql { user: Box<str>, password: Box<str>, command: Box<str> },
 }
 
@@ -198,7 +198,8 @@ pub struct CheckTarget {
     /// The gRPC service to check, if the instance requests that instead of a TCP connection.
     pub grpc_service: Option<Arc<str>>,
     pub healthy: bool,
-    /// To be returned with a health change. One that refers to an older registration is ignored.
+    /// The revision of the registration. A health change carries it, and is ignored if the instance
+    /// was registered again since.
     pub revision: u64,
 }
 
@@ -217,7 +218,8 @@ impl Entry {
         Some(&clusters[at])
     }
 
-    /// How instances of a cluster are checked, and the port if it is not their own.
+    /// Returns a cluster's checker, and its check port unless instances are checked on their own
+    /// ports.
     pub fn checker(&self, cluster: &str) -> (Checker, Option<i32>) {
         let Some(cluster) = self.cluster(cluster) else { return (Checker::Tcp, None) };
         let port = (!cluster.use_instance_port).then_some(cluster.check_port);
@@ -225,8 +227,8 @@ impl Entry {
         (checker.unwrap_or(Checker::None), port)
     }
 
-    /// How one instance is checked. An imported one is exempt, so that the import need not change
-    /// the checker of a cluster that it shares with other instances.
+    /// Returns the checker of one instance. Instances imported from Kubernetes are exempt, so that
+    /// the import need not change the checker of a shared cluster.
     pub fn host_checker(&self, host: &Host) -> (Checker, Option<i32>) {
         if host.is_from_kubernetes() { (Checker::None, None) } else { self.checker(host.cluster()) }
     }
@@ -312,7 +314,7 @@ pub fn set_key(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'st
     }
 }
 
-/// A JSON object of strings.
+/// Encodes the pairs as a JSON object of strings.
 pub fn pairs_json(pairs: &Pairs<'_>) -> String {
     let mut out = vec![b'{'];
     for (at, (key, value)) in pairs.iter().enumerate() {

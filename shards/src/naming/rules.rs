@@ -37,9 +37,9 @@ pub struct NamingSettings {
     /// `nacre.naming.redirect-grace-ms`: how long the instances of a redirected client stay listed
     /// after its connection has ended.
     pub redirect_grace_ms: u64,
-    /// Whether services can be found by their labels in DNS.
+    /// Enables the index of services by DNS label.
     pub labels: bool,
-    /// Which addresses health checks may connect to.
+    /// The addresses that health checks may connect to.
     pub probes: Policy,
 }
 

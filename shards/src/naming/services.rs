@@ -46,14 +46,15 @@ pub struct PollerIndexes(pub Vec<u32>);
 #[derive(Debug, Default)]
 pub struct ReplicatedPart {
     pub entry: Option<Arc<Entry>>,
-    /// A persistent registration is waiting for the Raft log: until this time, by the tick clock,
-    /// clients' registrations are rejected. 0: none is waiting.
+    /// While a persistent registration awaits its commit, ephemeral registrations are rejected
+    /// until this tick time. 0 if none is pending.
     pub claimed_until_ms: u64,
-    /// Overrides of instances that are not registered, and since when, by the tick clock.
+    /// Overrides whose instance is not registered, each with the tick time since which it is
+    /// absent.
     pub expired_overrides: Vec<(Arc<Override>, u64)>,
-    /// Whether it is in the queue of services with overrides.
+    /// True while the service is in the queue of services with overrides.
     pub sweep_queued: bool,
-    /// Whether it is in the queue of services whose explicit settings are to be removed.
+    /// True while the service is queued for the removal of its explicit settings.
     pub expiry_queued: bool,
     /// The state last reported to health checks, and whether a report of changes is queued.
     pub reported: Option<Arc<Entry>>,
@@ -61,13 +62,13 @@ pub struct ReplicatedPart {
 }
 
 impl ReplicatedPart {
-    /// Whether it holds no state that must be kept.
+    /// Returns true if there is no state that must be kept.
     pub fn is_idle(&self) -> bool {
         self.entry.is_none() && self.claimed_until_ms == 0 && !self.check_queued
     }
 }
 
-/// One service: what is published, and which cores must be notified.
+/// One service: its publications, and the home cores to notify of changes.
 #[derive(Debug)]
 pub struct Service {
     pub key: ServiceKey,
@@ -78,29 +79,29 @@ pub struct Service {
     pub dirty: CoreSet,
     /// Revision of the latest change; `lastRefTime`.
     pub revision: u64,
-    /// When publishers last changed, by the tick clock, ms.
+    /// Tick time of the last change of the publishers.
     pub changed_ms: u64,
-    /// Until then, no list is built only for a push; see [`CHANGE_PACE_INSTANCES`].
+    /// No list is built just for a push before this time; see [`CHANGE_PACE_INSTANCES`].
     paced_until_ms: u64,
-    /// Built when first needed, dropped by the next change.
+    /// The cached view; built on demand, and dropped on each change.
     view: Option<Arc<View>>,
     bodies: Option<Box<BodyCache>>,
-    /// Counted when first needed after a change.
+    /// The cached instance counts; computed on demand.
     counts: Cell<Option<InstanceCounts>>,
-    /// Shows in service lists: it had a publisher or was created, and the cleaner has not removed
-    /// it.
+    /// True if the service appears in service lists: it had a publisher or was created, and the
+    /// cleaner has not removed it.
     pub listed: bool,
-    /// Whether a report to the directory core is queued.
+    /// True while a report to the directory core is queued.
     pub name_queued: bool,
-    /// Whether it is in the cleaner's queue.
+    /// True while the service is in the cleaner's queue.
     pub clean_queued: bool,
-    /// Whether it is for persistent instances; decided when the service is made.
+    /// True if the service is for persistent instances; fixed at its creation.
     pub persistent: bool,
-    /// Whether a notification of its polling clients is queued.
+    /// True while a notification of the service's pollers is queued.
     pub pollers_queued: bool,
-    /// Its replicated state; absent for nearly all services.
+    /// The replicated state; `None` for nearly all services.
     pub replicated: Option<Box<ReplicatedPart>>,
-    /// Its subscriptions of polling clients; absent for nearly all services, never empty.
+    /// The subscriptions of polling clients; `None` for nearly all services, and never empty.
     pub pollers: Option<Box<PollerIndexes>>,
 }
 
@@ -112,7 +113,7 @@ pub struct InstanceCounts {
     pub any_enabled: bool,
 }
 
-/// What is needed to build a view, besides the service.
+/// The settings needed to build a view.
 #[derive(Debug, Clone, Copy)]
 pub struct ViewContext<'a> {
     pub cache_ms: u64,
@@ -150,13 +151,13 @@ impl Service {
         self.entry().is_some_and(|entry| !entry.instances.is_empty())
     }
 
-    /// Whether it has instances, ephemeral or persistent.
+    /// Returns true if the service has ephemeral or persistent instances.
     pub fn is_published(&self) -> bool {
         !self.publishers.is_empty() || self.has_persistent()
     }
 
-    /// Whether clients may publish it: it is not persistent, and no persistent registration is
-    /// pending.
+    /// Returns true if ephemeral instances may be registered: the service is not persistent, and no
+    /// persistent registration is pending.
     pub fn accepts_ephemeral(&self, now_ms: u64) -> bool {
         let claimed = self.replicated.as_ref().is_some_and(|part| now_ms < part.claimed_until_ms);
         !self.persistent && !claimed
@@ -251,7 +252,8 @@ impl Service {
     /// Call when publishers changed: sets a new revision and drops the cached view, bodies and
     /// counts.
     pub fn changed(&mut self, now_ms: u64, unix_ms: u64) {
-        // A revision without a view is reused, so that a burst does not outrun the clock.
+        // Reuse a revision for which no view was built, so that a burst of changes does not outrun
+        // the clock.
         self.revision = unix_ms.max(self.revision + u64::from(self.view.is_some()));
         self.changed_ms = now_ms;
         self.view = None;
@@ -259,8 +261,8 @@ impl Service {
         self.counts.set(None);
     }
 
-    /// Whether it can be removed: it has no publishers or subscribers, and no state or report must
-    /// be kept.
+    /// Returns true if the service can be removed: it has no publishers, subscribers, retained
+    /// state or pending report.
     pub fn is_idle(&self) -> bool {
         let has_replicated =
             self.replicated.as_ref().is_some_and(|has_replicated| !has_replicated.is_idle());
@@ -295,8 +297,8 @@ impl Services {
         Self { by_key, slots: Vec::new(), free: Vec::new(), floor: 0, created: 0 }
     }
 
-    /// New services get only revisions above this one, and missing ones are served with at least
-    /// this one.
+    /// Raises the revision floor: new services start above it, and missing ones are served with at
+    /// least it.
     pub fn raise_floor(&mut self, revision: u64) {
         self.floor = self.floor.max(revision);
     }
@@ -313,7 +315,7 @@ impl Services {
         self.by_key.len()
     }
 
-    /// All of them, in the order of their slots: for audits.
+    /// Iterates over all services in slot order, for the simulation's audits.
     #[cfg(any(test, feature = "sim"))]
     pub fn iter(&self) -> impl Iterator<Item = &Service> {
         self.slots.iter().filter_map(|slot| slot.service.as_deref())

@@ -55,7 +55,7 @@ impl ServiceTables {
         self.version.load(Ordering::Acquire)
     }
 
-    /// Whether a slot changed after this version.
+    /// Returns true if the slot changed after `version`.
     pub fn is_newer(&self, slot: u32, version: u64) -> bool {
         self.versions[slot as usize].load(Ordering::Acquire) > version
     }

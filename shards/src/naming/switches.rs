@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Maximum bytes of one value: enough for a list of some hundred limited paths.
 pub const SWITCH_VALUE_BYTES_MAX: usize = 16_384;
 
-/// Entries that have no effect in Nacos either.
+/// Entries that are accepted but have no effect, as in Nacos.
 const WITHOUT_EFFECT: [&str; 2] = [BASELINES_ENTRY, "doubleWriteEnabled"];
 
 /// Holds the server's credential baselines (`auth.md` 4.1). Every release replicates and stores the
@@ -26,7 +26,7 @@ pub const PUSH_CLIENTS: [&str; 5] = ["go", "java", "python", "c", "csharp"];
 /// Values of an overridden server status.
 pub const STATUSES: [&str; 6] = ["UP", "DOWN", "STARTING", "PAUSED", "WRITE_ONLY", "READ_ONLY"];
 
-/// How often one kind of health check is made.
+/// The adaptive interval of one kind of health check.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CheckInterval {
     /// Longest and shortest time between two checks of an instance, ms.
@@ -39,13 +39,13 @@ pub struct CheckInterval {
 /// URL prefixes, each with a status code.
 pub type LimitedUrls = Box<[(Box<str>, u16)]>;
 
-/// All switches as they are now. Names and units are Nacos'.
+/// The effective values of all switches. Names and units are Nacos'.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Switches {
     pub distro_threshold: f32,
     /// The heartbeat interval that is sent to clients, ms, unless their metadata sets one.
     pub client_beat_interval_ms: i64,
-    /// In the order of [`PUSH_CLIENTS`].
+    /// The `pushVersion` of each client, in the order of [`PUSH_CLIENTS`].
     pub push_versions: [Box<str>; PUSH_CLIENTS.len()],
     /// `cacheMillis` of lists; `None`: the node's setting applies.
     pub push_cache_ms: Option<i64>,
@@ -105,7 +105,7 @@ impl Default for Switches {
     }
 }
 
-/// Why a switch cannot be set. The messages are Nacos' where it has one.
+/// An invalid switch name or value. The messages are Nacos' where it has one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SwitchError {
     #[error("unknown switch entry: {0}")]
@@ -204,7 +204,7 @@ impl Switches {
                 self.service_status_period_ms = parse_integer(value, 5_000, text)?;
             }
             "serverStatusSynchronizationPeriodMillis" => {
-                // The limit in Nacos' text is not the one that it applies.
+                // Nacos' message says 15000, but Nacos enforces 1000.
                 let text = "serverStatusSynchronizationPeriodMillis is too small(<15000)";
                 self.server_status_period_ms = parse_integer(value, 1_000, text)?;
             }
@@ -287,7 +287,7 @@ fn limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
     Ok(urls.into())
 }
 
-/// Blank and `null` clear the status.
+/// Parses an overridden server status. Blank and `null` clear it.
 fn status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     let value = value.trim();
     if value.is_empty() || value == "null" {
@@ -345,7 +345,7 @@ fn is_same_switch(old_entry: &str, old_value: &str, entry: &str, value: &str) ->
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SwitchSnapshot {
     replicated: SwitchValues,
-    /// Set on this node only.
+    /// Entries set on this node only.
     local: SwitchValues,
     effective: Switches,
 }

@@ -9,7 +9,7 @@ use std::ops::BitOr;
 const PREFIX: u32 = 0xfc00_0000;
 const COUNTER: u32 = 0x00ff_ffff;
 
-/// What all nodes need to know about the client of a publication.
+/// Replicated flags that describe the client of a publication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flags(u32);
 
@@ -31,7 +31,7 @@ impl Flags {
         if version >= PREFIX { Self(version & !PREFIX & !COUNTER) } else { Self::NONE }
     }
 
-    /// Whether a version has all of these flags.
+    /// Returns true if `version` has all of these flags.
     pub fn are_set_in(self, version: u32) -> bool {
         Self::from_version(version).contains(self)
     }

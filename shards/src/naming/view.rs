@@ -19,17 +19,17 @@ mod diff;
 
 pub use diff::Diff;
 
-/// Which part of a service is requested.
+/// Selects the instances of a service by cluster and health.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
-    /// Comma-separated; `None` (absent or null) and blank mean all. Repeated in the response,
-    /// `None` as an absent member.
+    /// Comma-separated cluster names; `None` and blank select all. The response echoes the value,
+    /// and omits it for `None`.
     pub clusters: Option<Box<str>>,
     pub healthy_only: bool,
 }
 
 impl Filter {
-    /// What every SDK subscribes with: clusters `""`, unhealthy instances included.
+    /// The filter that every SDK subscribes with: all clusters, including unhealthy instances.
     pub fn all() -> Self {
         Self { clusters: Some("".into()), healthy_only: false }
     }
@@ -100,7 +100,7 @@ impl HostSpan {
     }
 }
 
-/// What a view contains besides instances.
+/// The parts of a view other than its instances.
 #[derive(Debug, Clone)]
 pub struct Frame<'a> {
     pub service: &'a ServiceKey,
@@ -159,7 +159,7 @@ impl View {
         self.hosts.is_empty()
     }
 
-    /// About the size of the largest body that a filter can select.
+    /// Approximate size of the largest body that a filter can select.
     pub fn bytes(&self) -> usize {
         self.text.len()
     }
@@ -178,7 +178,8 @@ impl View {
         same.then(|| self.body.clone())
     }
 
-    /// `naming.md` 5.2. Lists for administrators are not limited to enabled instances.
+    /// Builds the body for a filter (`naming.md` 5.2). Administrators' lists set `enabled_only` to
+    /// false.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
         let protected = self.is_protected(&selected, filter.healthy_only);
@@ -211,9 +212,9 @@ impl View {
         self.hosts.iter().filter(is_selected).copied().collect()
     }
 
-    /// Whether so few instances are healthy that all are to be shown healthy. Applies only with
-    /// metadata, and never to an empty list. With `healthy_only`, all selected ones are healthy
-    /// anyway.
+    /// Returns true if the protect threshold is reached, so that all instances are reported as
+    /// healthy. Applies only to services with metadata, and never to an empty list. With
+    /// `healthy_only`, all selected instances are healthy anyway.
     fn is_protected(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|span| span.healthy()).count();

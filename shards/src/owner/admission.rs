@@ -8,10 +8,12 @@ use crate::owner::context::Context;
 /// Publications of a service that are searched for the address of a rejected registration.
 const SEARCHED_MAX: usize = 32_768;
 
-/// Admits what a client of this node publishes. `publisher` is `None` for a new HTTP client.
+/// Checks a local client's publication against the budget and quotas. `publisher` is `None` for a
+/// new HTTP client.
 ///
-/// A client that reconnects is still listed under its old connection. So a registration of
-/// addresses that are listed once counts as a replacement, and is admitted at the limit.
+/// A reconnecting client is still listed under its old connection. So a publication whose addresses
+/// match exactly one existing publication counts as its replacement, and is admitted even at the
+/// limit.
 pub(super) fn admit(
     cx: &Context<'_>,
     key: &ServiceKey,

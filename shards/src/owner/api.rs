@@ -149,7 +149,7 @@ fn api_names(directory: &Directory, namespace: &str, group: &str, page: Page) ->
     let (count, names) = directory.page(namespace, group, page);
     let (mut services, mut bytes) = (Vec::new(), 0);
     for name in names {
-        // As JSON: quotes and a comma.
+        // Each name takes two quotes and a comma in JSON.
         bytes += name.service().len() + 3;
         if bytes > LIST_BYTES_MAX {
             let text = format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");

@@ -33,20 +33,20 @@ use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
-/// Minimal delay of the first check, ms: as in Nacos.
+/// Minimum delay of the first check, as in Nacos.
 const FIRST_CHECK_MS: u32 = 2_000;
 
-/// Delay, ms, after which an instance is tried again if its host already has
-/// [`CHECKS_PER_HOST_MAX`] probes in flight. A random delay of up to the same length is added.
+/// Delay before a check is retried if its host already has [`CHECKS_PER_HOST_MAX`] probes in
+/// flight. A jitter of up to the same length is added.
 const POSTPONED_MS: u64 = 128;
 
-/// [`CheckedInstance::revision`] of instances that clients of this node publish.
+/// The [`CheckedInstance::revision`] of ephemeral instances.
 pub const CLIENT_REVISION: u64 = u64::MAX;
 
-/// Time between two checks of a client's instance, ms, give or take a tenth.
+/// Interval between checks of an ephemeral instance, with 10 % jitter.
 const CLIENT_INTERVAL_MS: u32 = 20_000;
 
-/// Failures in a row after which a client's instance is hidden.
+/// Consecutive failures after which an ephemeral instance is hidden.
 const FAILURES_TO_HIDE: u16 = 3;
 
 /// The properties of an instance that its checks depend on. A service has one instance at an
@@ -54,7 +54,7 @@ const FAILURES_TO_HIDE: u16 = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckedInstance<'a> {
     pub service: &'a ServiceKey,
-    /// As registered: an address, or a host name, which is never resolved.
+    /// The registered address. A host name is never resolved.
     pub ip: &'a str,
     pub port: i32,
     /// The port to probe.
@@ -93,7 +93,6 @@ enum State {
     Unchecked(SkipReason),
 }
 
-/// One instance.
 #[derive(Debug)]
 struct Record {
     service: ServiceKey,
@@ -110,17 +109,18 @@ struct Record {
     check_port: u16,
     /// Number of consecutive results that contradict `healthy`.
     streak: u16,
-    /// When it became unhealthy, s; 0 if that was before this record was created.
+    /// Running time in seconds at which the instance became unhealthy; 0 if that was before this
+    /// record was created.
     unhealthy_s: u32,
     state: State,
     /// The outcome of the last check.
     last: Option<ProbeOutcome>,
     healthy: bool,
-    /// It is in [`Checks::updates`].
+    /// True while the record is queued in [`Checks::updates`].
     is_changing: bool,
 }
 
-// A core may hold a hundred thousand of them. The address takes some 16 bytes more.
+// A core may hold a hundred thousand records. The address takes about 16 more bytes.
 const _: () = assert!(size_of::<Record>() <= 96);
 
 /// The check state of one instance, for operators. Times are running time.
@@ -129,8 +129,8 @@ pub struct CheckedState {
     pub unchecked: Option<SkipReason>,
     /// The last result, and when that check began.
     pub last: Option<(ProbeOutcome, u64)>,
-    /// When it became unhealthy; `None` if it is healthy, or was already unhealthy when this node
-    /// started.
+    /// The time at which the instance became unhealthy; `None` if it is healthy, or was already
+    /// unhealthy when this node started.
     pub unhealthy_ms: Option<u64>,
 }
 
@@ -177,7 +177,7 @@ pub struct Checks {
     queue: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
     grpc_in_flight: usize,
-    /// Number of clients' instances.
+    /// The number of ephemeral instances.
     ephemeral: usize,
     /// Number of probes in flight by host.
     hosts: HashMap<IpAddr, usize, RandomState>,
@@ -354,7 +354,7 @@ impl Checks {
                 State::Unchecked(reason) => Some(reason),
                 _ => None,
             },
-            // The next check is due this long after the last one began.
+            // The last check began one interval before the next is due.
             last: record.last.map(|outcome| {
                 (outcome, record.due_ms.saturating_sub(u64::from(record.interval_ms)))
             }),
@@ -362,8 +362,7 @@ impl Checks {
         })
     }
 
-    /// The instance was removed or is no longer to be checked. The result of a probe in flight is
-    /// ignored.
+    /// Stops checking an instance. The result of a probe in flight is ignored.
     pub fn remove(&mut self, service: &ServiceKey, ip: &str, port: i32) {
         let Some(at) = self.find((service, ip, port)) else { return };
         let Some(record) = self.records.remove(at) else { return };
@@ -383,7 +382,7 @@ impl Checks {
         }
     }
 
-    /// A timer entry expired: queues the instance for [`Checks::start`] if it is due.
+    /// Handles an instance's timer: queues the instance for [`Checks::start`] if it is due.
     pub fn on_timer(&mut self, at: u32, tick: Tick, context: &mut CheckContext<'_>) {
         let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) else {
             return;
@@ -396,7 +395,7 @@ impl Checks {
             let due_ms = record.due_ms;
             return self.arm(at, due_ms, context.wheel);
         }
-        // Rescheduled, because the node that checks it may depart.
+        // An instance that another node checks is rescheduled, because that node may leave.
         let shared = context.members.filter(|_| !record.is_ephemeral());
         let is_remote = shared.and_then(|all| all.remote_owner(&record.ip, record.port)).is_some();
         if is_remote || context.is_paused || !context.switches.health_check_enabled || self.stopped
@@ -408,7 +407,7 @@ impl Checks {
         self.queue.push_back((at, record.generation));
     }
 
-    /// Whether [`Checks::start`] can start a probe.
+    /// Returns true if [`Checks::start`] can start a probe.
     pub fn can_start(&self) -> bool {
         !self.queue.is_empty() && self.in_flight.len() < CHECKS_IN_FLIGHT_MAX
     }
@@ -612,7 +611,7 @@ impl Checks {
         updates
     }
 
-    /// The node stops: no instance is probed or changed any more.
+    /// Stops all probes and health changes, for shutdown.
     pub fn stop(&mut self) {
         self.stopped = true;
         self.queue.clear();
@@ -650,7 +649,7 @@ pub struct HealthUpdate {
     pub ip: Box<str>,
     pub port: i32,
     pub healthy: bool,
-    /// `CheckTarget::revision`.
+    /// The `CheckTarget::revision` of the registration that was checked.
     pub revision: u64,
 }
 

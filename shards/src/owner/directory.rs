@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 /// How long a pattern without watchers is kept for clients that reconnect, ms; as in Nacos.
 const PATTERN_IDLE_MS: u64 = 30_000;
 
-/// How many blocks of names one search may join for later searches. Keeps a search within some
+/// Maximum blocks of names whose search text one search may build. Keeps a search within a few
 /// milliseconds, however many blocks have changed.
 const BLOCKS_JOINED_MAX: usize = 128;
 
@@ -57,12 +57,12 @@ struct Pending {
 struct PatternState {
     text: Box<str>,
     pattern: Pattern,
-    /// In key order, so that clients are notified in the same order in every run.
+    /// The matching names, sorted so that notifications have a deterministic order.
     matched: BTreeSet<ServiceKey>,
     watchers: HashSet<ConnKey, RandomState>,
     /// Number of watchers per home core.
     homes: Vec<usize>,
-    /// When the last watcher left, by the tick clock, ms.
+    /// Tick time at which the last watcher left.
     idle_since_ms: u64,
 }
 
@@ -151,8 +151,7 @@ impl Directory {
         labels.map_or(Vec::new(), |labels| labels.lookup(namespace, group, service))
     }
 
-    /// Handles an owner core's report on a name: whether it is listed, and whether it has
-    /// instances.
+    /// Handles an owner core's report that a name is or is not `listed` and `published`.
     pub fn update_name(&mut self, service: ServiceKey, listed: bool, published: bool) {
         if listed {
             self.insert(&service);
@@ -301,7 +300,8 @@ impl Directory {
         }
     }
 
-    /// `WATCH`: the response, and the differences to the names that the client already knows.
+    /// Adds a fuzzy watcher. Returns the response, with the differences from the names that the
+    /// client already knows.
     pub fn watch(&mut self, now: Now, from: Core, waiter: Waiter, watch: Box<Watch>) -> CoreReply {
         let at = self.patterns.iter().position(|watched| watched.text == watch.pattern);
         let Some(at) = at.or_else(|| self.add_pattern(now, &watch.pattern)) else {
@@ -318,7 +318,8 @@ impl Directory {
         CoreReply::Watched { waiter, watch, body, differences }
     }
 
-    /// `None`: too many patterns, or an invalid one (which the home core has already rejected).
+    /// Adds a pattern and returns its index. Returns `None` if there are too many, or if it is
+    /// invalid (which the home core has already rejected).
     fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
         let is_in_namespace =
@@ -347,7 +348,8 @@ impl Directory {
         Some(self.patterns.len() - 1)
     }
 
-    /// `CANCEL_WATCH`, or the client has disconnected. The pattern is kept for a while.
+    /// Removes a fuzzy watcher that cancelled or disconnected. The pattern is kept for
+    /// [`PATTERN_IDLE_MS`].
     pub fn unwatch(&mut self, now: Now, conn: ConnKey, pattern: &str) {
         let watched = self.patterns.iter_mut().find(|watched| *watched.text == *pattern);
         let Some(watched) = watched else { return };
@@ -409,9 +411,8 @@ fn candidates<'a>(
     }
 }
 
-/// What a client must be notified of: names it lacks, then names that no longer exist. With a full
-/// set the server's own list may be incomplete, so no name is reported as deleted (`naming.md`
-/// 8.3).
+/// Returns the changes to send to a client: names that it lacks, then names that no longer exist. A
+/// `full` set may be incomplete, so then no name is reported as deleted (`naming.md` 8.3).
 fn differences(
     matched: &BTreeSet<ServiceKey>,
     known: &[Box<str>],

@@ -36,7 +36,7 @@ pub struct Distro {
     pending_calls: HashMap<u32, PendingCall>,
     last_call: u32,
     links: CoreLinks<(Core, Waiter)>,
-    /// Changes go to the links, and not to the Raft core.
+    /// True if changes are sent over the core links instead of through the Raft core.
     uses_links: bool,
 }
 
@@ -45,7 +45,7 @@ pub struct Distro {
 struct PendingCall {
     from: Core,
     waiter: Waiter,
-    /// A node query, not a client's call.
+    /// True for a node query, false for a client's call.
     is_query: bool,
 }
 
@@ -123,7 +123,7 @@ impl Distro {
         self.poll.replace((from, waiter))
     }
 
-    /// Whether there is something to send to the links or to the Raft core.
+    /// Returns true if there is something to send to the links or to the Raft core.
     pub fn pending(&self, exchange: &Exchange) -> bool {
         self.has_poll_reply(exchange)
             || self.has_changes_for_links(exchange)
@@ -168,7 +168,7 @@ impl Distro {
     }
 }
 
-/// What this node's clients publish in these slots.
+/// Encodes a page of all local publications in these slots.
 pub(super) fn full_slots(core: Core, services: &ServiceTable, slots: &[u16], after: u32) -> Reply {
     let mut items: BTreeMap<u16, Items> = BTreeMap::new();
     let requested: HashSet<u16> = slots.iter().copied().collect();
@@ -212,7 +212,7 @@ pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
     page_from(services, from, unsaved::snapshot)
 }
 
-/// A page of what the clients of one other node publish.
+/// Encodes a page of the publications of one peer's clients.
 pub fn remote_page(services: &ServiceTable, peer: Peer, from: u32) -> Reply {
     page_from(services, from, |service, items, bytes| put_remote(peer, service, items, bytes))
 }
@@ -235,7 +235,7 @@ fn page_from(
     Reply::Slots { items, next: (at < services.slots()).then_some(at) }
 }
 
-/// Appends what this node's clients publish for a service.
+/// Appends the local publications of a service.
 fn put_all(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
     let slot = service.key.slot() as u16;
     for (_, client, _) in service.publishers.iter_from(0) {
@@ -256,7 +256,8 @@ pub(super) fn apply_items(
     peer: Peer,
     items: &Items,
 ) {
-    // Publications in slots that are sent in full: whatever is not among them was removed.
+    // Collects the publications of slots that are sent in full. Any other publication of the peer
+    // in these slots was removed.
     let mut full: BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>> = BTreeMap::new();
     let mut left: BTreeMap<u16, u32> = BTreeMap::new();
     for (slot, bytes) in items {
@@ -300,7 +301,8 @@ pub(super) fn apply_items(
                 if !heartbeats.is_latest(cx, &service, client, &publication) {
                     continue;
                 }
-                // Rejected only while the service is persistent here; then it is not listed.
+                // This fails only if the service is persistent on this node; the publication is
+                // then not listed.
                 let put = cx.put_version(&service, client, publication, version);
                 let Ok(id) = put else { continue };
                 heartbeats.replace_earlier(cx, id, client);
@@ -337,9 +339,10 @@ fn drop_missing(
     }
 }
 
-/// Appends what the clients of one other node publish for a service, with the ids that it assigned.
+/// Appends a peer's publications of a service, with the ids that the peer assigned.
 fn put_remote(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
-    // The receiver may have lost its data, and must not list them with a lower revision.
+    // The receiver may have lost its data, and must not serve these instances with a lower
+    // revision.
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
         items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));
     }

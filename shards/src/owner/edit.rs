@@ -16,8 +16,8 @@ use nacre_proto::code::Code;
 
 type Outcome = Result<CallResult, CallError>;
 
-/// Replacing all values needs only the service to exist, as in Nacos: the instance may be
-/// registered later. Changing some of them needs the instance.
+/// Builds the command that edits an instance. A full replacement needs only the service to exist,
+/// as in Nacos, since the instance may be registered later. A patch needs the instance.
 pub(super) fn api_edit(
     services: &ServiceTable,
     key: &ServiceKey,

@@ -1,5 +1,5 @@
-//! What all components of the owner side read: settings, shared tables, and the state of the node
-//! and the cluster. Only `OwnerState` changes it; components get a shared reference.
+//! The read-only inputs of the owner side's components: settings, shared tables, and the state of
+//! the node and the cluster. Only `OwnerState` changes them.
 
 use crate::config::table::Tables;
 use crate::distro::{Members, Reachability};
@@ -19,7 +19,7 @@ pub struct Environment {
     pub rules: NamingSettings,
     pub hasher: RandomState,
     pub tables: Arc<Tables>,
-    /// `None` on a standalone node.
+    /// The cluster members; `None` on a standalone node.
     pub members: Option<Members>,
     pub reachability: Reachability,
     /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
@@ -58,7 +58,7 @@ impl Environment {
         if self.rules.expire_instance { times } else { times.without_expiry(expired_ms) }
     }
 
-    /// Whether changes are pushed. While they are not, the latest state of each changed service
+    /// Returns the `pushEnabled` switch. While it is off, the latest state of each changed service
     /// waits.
     pub fn is_push_enabled(&self) -> bool {
         self.tables.switches().load().push_enabled
@@ -78,7 +78,7 @@ impl Environment {
         u32::try_from(switched).unwrap_or(u32::MAX)
     }
 
-    /// At each tick: copies the switches that replace settings.
+    /// Applies the switches that override settings. Called on every tick.
     pub fn apply_switches(&mut self) {
         let switches = self.tables.switches().load();
         let switched = switches.push_cache_ms.and_then(|cache_ms| u64::try_from(cache_ms).ok());

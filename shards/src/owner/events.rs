@@ -61,10 +61,10 @@ fn change_kind(before: &Host, after: &Host) -> Kind {
 pub struct EventRecorder {
     core: Core,
     hasher: RandomState,
-    /// `None` while there is no reader.
+    /// The journal; `None` while there is no reader.
     journal: Option<Box<Journal>>,
     pub readers_rejected: u64,
-    /// Reads of positions that the journal no longer held.
+    /// The number of reads whose position had already been overwritten.
     pub readers_behind: u64,
 }
 
@@ -73,7 +73,7 @@ impl EventRecorder {
         Self { core, hasher, journal: None, readers_rejected: 0, readers_behind: 0 }
     }
 
-    /// What a client publishes before a change. `None` while there is no reader.
+    /// Copies a client's instances before a change. Returns `None` while there is no reader.
     pub fn snapshot(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| published(service, publisher))
     }
@@ -96,7 +96,7 @@ impl EventRecorder {
         self.journal.take_if(|journal| !journal.tick(now_ms));
     }
 
-    /// Records what has changed in what one client publishes.
+    /// Records the events of a change to one client's publication.
     pub(super) fn record_publication(
         &mut self,
         now: Now,
@@ -119,7 +119,7 @@ impl EventRecorder {
         }
     }
 
-    /// Records what has changed in persistent instances, and through administrators' overrides.
+    /// Records the events of a change to persistent instances or overrides.
     pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
             let entry = service.entry();
@@ -159,7 +159,8 @@ impl EventRecorder {
             let entry = tables.get(key.name());
             let Some(entry) = entry else {
                 if removed_ms.is_none() {
-                    // Another server has removed it from a shared database.
+                    // The config has no removal record, so another server removed it from a shared
+                    // database.
                     let (key, gray, author) = (key.clone(), "".into(), Author::default());
                     let subject = Subject::Config { key, gray, md5: None, author };
                     write(Kind::ConfigRemoved, subject);

@@ -27,11 +27,11 @@ pub struct Exchange {
     /// The digests of what other nodes have sent.
     peers: HashMap<Peer, SlotDigests>,
 
-    /// When digests are compared next, by the tick clock, ms.
+    /// Tick time of the next digest comparison.
     compare_at_ms: u64,
     is_due: bool,
 
-    /// How far the most advanced clock seen on any node is ahead of this node's running time, ms.
+    /// The largest lead of any node's observed Unix time over this node's tick time.
     lead_ms: u64,
 }
 
@@ -102,8 +102,7 @@ impl Exchange {
 
     /// Sends the peers a tombstone for all registrations of an address up to `end`.
     pub fn send_tombstone(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
-        // If it is dropped, peers keep listing the instance for as long as they would for a client
-        // that may have moved.
+        // If the tombstone is dropped, peers retain the instance as if its client might have moved.
         self.send_first(service, item::ended(service, ip, port, end));
     }
 

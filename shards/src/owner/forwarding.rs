@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_and_rejects_truncated_input() {
+    fn forwarded_calls_round_trip_and_truncated_ones_are_rejected() {
         for call in calls() {
             let bytes = encode(&call);
             assert_eq!(decode(&bytes), Ok(call));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_agree_on_owner_and_few_clients_move() {
+    fn nodes_agree_on_owner_and_only_a_lost_nodes_clients_move() {
         let nodes = [11, 22, 33];
         let owner_of = |local: u64, nodes: &[u64], port: i32| {
             let members = Members { local, nodes: nodes.to_vec() };

@@ -32,8 +32,7 @@ pub struct HealthChecks {
     /// Services with changes for health checks. Each at most once; `None` while there is no
     /// checker.
     changed: Option<VecDeque<ServiceId>>,
-    /// Health changes found by checks are proposed together, not before this time; in running time
-    /// of the process, ms.
+    /// Running time before which no health changes are proposed, so that they are batched.
     health_batch_ms: u64,
 }
 
@@ -140,7 +139,7 @@ impl HealthChecks {
         !updates.is_empty() && proposals.propose_health(&updates)
     }
 
-    /// When [`Self::check`] has something to do, in `tick_ms`.
+    /// The next tick time at which [`Self::check`] has work.
     pub fn next_check(&self, env: &Environment) -> Option<u64> {
         if self.checks.can_start() || self.changed.as_ref().is_some_and(|all| !all.is_empty()) {
             return Some(0);
@@ -148,7 +147,7 @@ impl HealthChecks {
         self.checks.has_updates().then_some(self.health_batch_ms + env.stalled_ms)
     }
 
-    /// A probe ended. Returns its result if the instance is ephemeral.
+    /// Handles a finished probe. Returns the new status if the instance is ephemeral.
     pub fn on_probe_done(
         &mut self,
         now: Now,

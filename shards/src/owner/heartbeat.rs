@@ -20,8 +20,8 @@ use ahash::RandomState;
 /// for heartbeats. Nacos checks every 5 s.
 const ROUND_MS: u64 = 256;
 
-/// The longest time until an overdue instance is checked again while expiry is suspended: the
-/// period of Nacos.
+/// Maximum delay before an overdue instance is rechecked while expiry is suspended. Equals Nacos'
+/// check period.
 const RECHECK_MS: u64 = 5_000;
 
 /// The time limits of one instance, ms.
@@ -47,7 +47,8 @@ impl Timeouts {
         }
     }
 
-    /// For a node on which missed heartbeats alone do not remove instances.
+    /// Returns the timeouts for a node with `expire_instance` off, where only `client_expired_ms`
+    /// removes an instance.
     pub fn without_expiry(self, client_expired_ms: u32) -> Self {
         Self { delete: client_expired_ms, ..self }
     }
@@ -57,7 +58,7 @@ impl Timeouts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeoutAction {
     Unhealthy,
-    /// The instance is to be removed; its record here was removed already.
+    /// The caller must remove the instance; its heartbeat record is already removed.
     Remove,
 }
 
@@ -65,7 +66,7 @@ pub enum TimeoutAction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedHeartbeats {
     pub service: ServiceId,
-    /// Its key in the service's table of publishers.
+    /// The instance's key in the service's publishers.
     pub publisher: ClientKey,
     pub action: TimeoutAction,
 }
@@ -78,16 +79,17 @@ struct Record {
     /// Time of the last heartbeat, ms.
     last_ms: u64,
     times: Timeouts,
-    /// The registration that identifies it to other nodes, and its latest one.
+    /// `name` is the registration that identifies the instance to other nodes; `registered` is the
+    /// latest one.
     name: Registration,
     registered: Registration,
     tick: Tick,
-    /// The nodes to which its client has sent requests.
+    /// The nodes to which the client has sent requests.
     route: Route,
     healthy: bool,
 }
 
-// A core may hold a million of them. The address takes 16 bytes more.
+// A core may hold a million records. The address takes 16 more bytes.
 const _: () = assert!(size_of::<Record>() <= 72);
 
 impl Record {
@@ -104,7 +106,7 @@ pub struct HeartbeatRow<'a> {
     pub port: i32,
     /// Time of the last heartbeat, ms.
     pub last_ms: u64,
-    /// Since when it is unhealthy because of missed heartbeats, ms.
+    /// The time at which missed heartbeats made the instance unhealthy.
     pub unhealthy_ms: Option<u64>,
 }
 
@@ -112,7 +114,7 @@ pub struct HeartbeatRow<'a> {
 #[derive(Debug)]
 pub struct HeartbeatTable {
     records: Slab<Record>,
-    /// By (service, ip, port).
+    /// Index of `records` by (service, ip, port).
     index: Index,
 }
 
@@ -178,7 +180,7 @@ impl HeartbeatTable {
         Some(HeartbeatRow { service, ip, port, last_ms, unhealthy_ms })
     }
 
-    /// Its key in the service's table of publishers.
+    /// The instance's key in the service's publishers.
     pub fn publisher(&self, at: u32) -> ClientKey {
         self.records[at].name.client()
     }
@@ -194,12 +196,11 @@ impl HeartbeatTable {
         record.name.client()
     }
 
-    /// The heartbeat interval that is sent to its client, ms.
     pub fn interval_ms(&self, at: u32) -> u32 {
         self.records[at].times.interval
     }
 
-    /// The instance was registered again: sets its time limits and health.
+    /// Handles a repeated registration: resets the instance's timeouts and health.
     pub fn renew(
         &mut self,
         at: u32,
@@ -217,7 +218,7 @@ impl HeartbeatTable {
         self.arm(at, wheel);
     }
 
-    /// The instance's metadata changed: sets its time limits. This does not count as a heartbeat.
+    /// Sets the instance's timeouts after a metadata change. This does not count as a heartbeat.
     pub fn update_timeouts(&mut self, at: u32, times: Timeouts, wheel: &mut Wheel) {
         self.records[at].times = times;
         self.arm(at, wheel);
@@ -234,7 +235,7 @@ impl HeartbeatTable {
         true
     }
 
-    /// Records where its client has sent a request. Returns whether that changed its route.
+    /// Records the node to which the client sent a request. Returns true if its route changed.
     pub fn add_route(&mut self, at: u32, via: Route) -> bool {
         let route = &mut self.records[at].route;
         let added = route.merge(via);
@@ -245,8 +246,9 @@ impl HeartbeatTable {
         self.records[at].route
     }
 
-    /// The inputs that decide whether its missed heartbeats have a consequence. A client that has
-    /// only used one of the `unreachable` members is treated like that member's other clients.
+    /// Returns the inputs of the retention decision for an instance with missed heartbeats. A
+    /// client that has only used one of the `unreachable` members is treated like that member's
+    /// other clients.
     pub fn retained(&self, at: u32, unreachable: &[Route], now_ms: u64) -> Option<Retained> {
         let record = self.records.get(at)?;
         let cause = match unreachable.contains(&record.route) {
@@ -262,7 +264,8 @@ impl HeartbeatTable {
         self.index.remove(&record.key(), at);
     }
 
-    /// When missed heartbeats have a consequence. The limit must be exceeded, as in Nacos.
+    /// The time at which the instance becomes unhealthy or is removed. The timeout must be strictly
+    /// exceeded, as in Nacos.
     fn deadline(record: &Record) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
@@ -277,15 +280,15 @@ impl HeartbeatTable {
         }
     }
 
-    /// The service and key of the instance of an expired timer entry, if it has missed its
+    /// Returns the service and key of a timer's instance, if the instance has missed its
     /// heartbeats.
     pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
         (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
     }
 
-    /// The service and key of an instance that other nodes have removed if it has not sent them a
-    /// heartbeat during `idle_ms`.
+    /// Returns the service and key of the instance, if other nodes would have removed it after
+    /// `idle_ms` without its heartbeats.
     pub fn expired_elsewhere(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
         let is_late = idle_ms >= u64::from(record.times.timeout);
@@ -300,7 +303,8 @@ impl HeartbeatTable {
         }
     }
 
-    /// A timer entry expired. `None`: no consequence (yet).
+    /// Handles an instance's timer. Returns the action to take if the instance has missed its
+    /// heartbeats.
     pub fn due(
         &mut self,
         at: u32,

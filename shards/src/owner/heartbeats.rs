@@ -30,7 +30,7 @@ type Outcome = Result<CallResult, CallError>;
 #[derive(Debug)]
 pub struct Heartbeats {
     table: HeartbeatTable,
-    /// Empty on a standalone node.
+    /// Tombstones of deregistered addresses; empty on a standalone node.
     tombstones: Tombstones,
     timed_out: u64,
     expired: u64,
@@ -138,7 +138,7 @@ impl Heartbeats {
             let interval_ms = cx.env.heartbeat_interval(self.table.interval_ms(at));
             return Ok(CallResult::Heartbeat { interval_ms });
         }
-        // Old clients repeat their first registration, whatever came later. So any other
+        // Old clients always resend their first registration in heartbeats, so any other
         // registration takes precedence.
         let repeated = register.map(|(host, timeouts)| {
             (host, timeouts, self.first_registration(cx, key, &address.ip, address.port))
@@ -185,7 +185,8 @@ impl Heartbeats {
         Some((id, self.table.find(id, &address.ip, address.port)?))
     }
 
-    /// The process did not run for `gap_ms`: replaces the instances that other nodes have removed.
+    /// Handles a process stall of `gap_ms`: replaces the instances that other nodes have removed
+    /// meanwhile by local-only copies.
     pub fn stalled(&mut self, cx: &mut Context<'_>, retention: &mut Retention, gap_ms: u64) {
         if gap_ms <= MEMBER_TIMEOUT_MS || !cx.env.is_health_check_enabled() {
             return;
@@ -197,7 +198,7 @@ impl Heartbeats {
         }
     }
 
-    /// `checks_enabled`: whether health checks are enabled. Returns true if something changed.
+    /// Handles an instance's heartbeat timer. Returns true if any state changed.
     pub fn handle_timer(
         &mut self,
         cx: &mut Context<'_>,
@@ -234,11 +235,12 @@ impl Heartbeats {
         is_copied
     }
 
-    /// Whether the missing heartbeats of a local HTTP client must have no consequence yet.
+    /// Returns true if a local HTTP client must not expire yet, despite missed heartbeats.
     fn is_expiry_suspended(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
         let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
         let retained = self.table.retained(at, unreachable, run_time_ms);
-        // Otherwise the complete nodes would keep listing its dead clients.
+        // An excluded node never suspends expiry, or the other nodes would keep listing its dead
+        // clients.
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 

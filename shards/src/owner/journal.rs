@@ -1,4 +1,5 @@
-//! The latest changes of the services of one core, and on the Raft core of the configs, in order.
+//! The journal: an ordered log of recent changes to one core's services and, on the Raft core, to
+//! configs.
 //!
 //! A journal exists only while it has readers, and a minute longer, so that a reader can reconnect
 //! without missing events. A reader long-polls for the events after its position. Nothing is queued
@@ -23,9 +24,9 @@ pub struct Journal {
     bytes: usize,
     /// Readers that wait for an event.
     held: Vec<HeldRead>,
-    /// Whether a held read may be ready to complete.
+    /// True if a held read may be ready to complete.
     is_due: bool,
-    /// When it was last read, by the tick clock, ms.
+    /// Tick time of the last read.
     read_ms: u64,
 }
 
@@ -34,7 +35,7 @@ struct HeldRead {
     from: Core,
     waiter: Waiter,
     read: EventRead,
-    /// When it completes without an event, by the tick clock, ms.
+    /// Tick time at which the read completes without an event.
     until_ms: u64,
 }
 
@@ -43,7 +44,7 @@ struct HeldRead {
 pub struct ReaderLimitError;
 
 impl Journal {
-    /// `id` must differ from those of all journals that readers may know.
+    /// Creates a journal. `id` must differ from that of every journal that readers may know.
     pub fn new(id: u64) -> Self {
         Self {
             id,

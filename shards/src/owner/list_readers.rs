@@ -10,13 +10,13 @@ use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::time::Now;
 
-/// One reader for each core at most.
+/// The pending long polls, at most one from each core.
 #[derive(Debug, Default)]
 pub struct ListReaders {
     /// Number of the latest change.
     latest: u64,
     held: Vec<HeldRead>,
-    /// Whether a held read may be ready to complete.
+    /// True if a held read may be ready to complete.
     is_due: bool,
 }
 
@@ -24,18 +24,19 @@ pub struct ListReaders {
 struct HeldRead {
     from: Core,
     waiter: Waiter,
-    /// When it completes without a change, by the tick clock, ms.
+    /// Tick time at which the read completes without a change.
     until_ms: u64,
 }
 
 impl ListReaders {
-    /// A name was added or removed, or a service gained its first instance or lost its last.
+    /// Records that a name was added or removed, or that a service gained its first instance or
+    /// lost its last.
     pub fn changed(&mut self) {
         self.latest += 1;
         self.complete(|_| true);
     }
 
-    /// The number of the latest change, if that is not `after`; otherwise the request is held.
+    /// Returns the latest change number if it differs from `after`; otherwise holds the request.
     fn read(
         &mut self,
         now_ms: u64,
@@ -73,7 +74,7 @@ impl ListReaders {
         due.map(move |held| (held.from, held.waiter, latest))
     }
 
-    /// Called once a second.
+    /// Checks for timed-out reads. Called once a second.
     pub fn tick(&mut self, now_ms: u64) {
         self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
     }
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn one_reader_per_core_and_every_read_completes() {
+    fn held_read_completes_when_replaced_cancelled_or_timed_out() {
         let [first, second] = [1, 2].map(|ticket| (CORES[0], waiter(CORES[0], ticket)));
         let mut readers = ListReaders::default();
         assert_eq!(readers.read(5, first, Some(0)), None);

@@ -1,4 +1,5 @@
-//! Which services are listed: reports to their directory cores, and the cleaner of empty services.
+//! Maintains the service lists: reports names to their directory cores, and cleans up empty
+//! services.
 
 use crate::key::{Core, CoreMap, Owner};
 use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
@@ -16,7 +17,8 @@ const FIRST_SCAN_MS: u64 = 30_000;
 #[derive(Debug)]
 pub struct Listing {
     map: CoreMap,
-    /// Per directory core: services whose name it must be notified of. Each at most once.
+    /// Per directory core, the services whose name change must be reported. Each is queued at most
+    /// once.
     names: Vec<VecDeque<ServiceId>>,
     /// The number of services in `names`.
     queued_names: usize,

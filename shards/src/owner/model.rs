@@ -1,6 +1,6 @@
-//! Compares the owner with a naive model: random requests, varying send credit, and a clock that
-//! stands still, jumps and triggers the cleaner. What each home core was last sent must be what is
-//! published.
+//! Compares the owner with a naive model under random requests, varying send credit, and a clock
+//! that stands still or jumps. The state last sent to each home core must equal the published
+//! state.
 
 use super::*;
 use crate::key::ConnKey;
@@ -105,7 +105,7 @@ impl Harness {
         }
     }
 
-    /// Of equal instances, only the first is listed.
+    /// The ports that the service should list. Duplicate instances are listed once.
     fn expected(&self, service: usize) -> Vec<i64> {
         let mut listed = vec![];
         for port in self.published[service].iter().flat_map(|(_, ports)| ports) {

@@ -22,7 +22,7 @@ use ahash::RandomState;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-/// How long a newer state waits for an acknowledgement, ms: as over gRPC.
+/// Maximum time that a newer state waits for an acknowledgement; the same as over gRPC.
 const COALESCE_MS: u64 = 500;
 
 /// Time from an unacknowledged datagram to its repetition, ms: as in Nacos.
@@ -41,11 +41,11 @@ struct Record {
     user: Option<Box<Subject>>,
     /// Name and version of the client's software.
     agent: Box<str>,
-    /// Time of its last poll, in running time of the process, ms.
+    /// Running time of the last poll.
     seen_ms: u64,
-    /// When to send the datagram that repeats the response to a poll; 0 for none.
+    /// The time to send the datagram that repeats a poll's response; 0 for none.
     repeat_ms: u64,
-    /// When its last datagram was sent.
+    /// The time at which the last datagram was sent.
     sent_ms: u64,
     /// Number of the datagram whose acknowledgement is awaited; 0 for none.
     number: u64,
@@ -53,14 +53,14 @@ struct Record {
     unacknowledged: u8,
     /// A newer state waits for the acknowledgement.
     held: bool,
-    /// It is in [`Pollers::ready`].
+    /// True while the subscription is queued in [`Pollers::ready`].
     ready: bool,
 }
 
 #[derive(Debug)]
 struct Address {
     to: SocketAddr,
-    /// Indexes of its subscriptions; never empty.
+    /// Indexes of this address's subscriptions; never empty.
     pollers: Vec<u32>,
 }
 
@@ -95,7 +95,7 @@ pub struct PollerInfo<'a> {
     pub to: SocketAddr,
     pub clusters: &'a str,
     pub agent: &'a str,
-    /// Time of its last poll, in running time of the process, ms.
+    /// Running time of the last poll.
     pub seen_ms: u64,
 }
 
@@ -146,8 +146,9 @@ impl Pollers {
         Some(PollerInfo { service, to, clusters, agent, seen_ms })
     }
 
-    /// A client polled and gave a UDP port. A new subscription, or one with another filter, gets a
-    /// datagram, as in Nacos. It repeats the response to the poll, so it is delayed.
+    /// Adds or refreshes the subscription of a client that polled with a UDP port. As in Nacos, a
+    /// new subscription or a changed filter gets a datagram, which is delayed because it repeats
+    /// the poll's response.
     pub fn add(
         &mut self,
         service: ServiceId,
@@ -264,8 +265,8 @@ impl Pollers {
         }
     }
 
-    /// A timer entry expired. `Some`: the subscription has ended, and the caller must remove it
-    /// from the service.
+    /// Handles a subscription's timer. Returns its service if the subscription has ended; the
+    /// caller must then remove it from the service.
     pub fn on_timer(
         &mut self,
         at: u32,

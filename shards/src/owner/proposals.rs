@@ -23,7 +23,7 @@ impl Proposals {
         !self.proposals.is_empty()
     }
 
-    /// Queues a command that no client waits for. False: too many wait already; retry later.
+    /// Queues a command. Returns false if the queue is full; the caller retries later.
     pub fn propose(&mut self, change: NamingChange<'_>) -> bool {
         let has_capacity = self.proposals.len() < PROPOSALS_WAITING_MAX;
         if has_capacity {
@@ -32,8 +32,7 @@ impl Proposals {
         has_capacity
     }
 
-    /// Proposes health changes. False: none was proposed, since too many commands wait; retry
-    /// later.
+    /// Queues all health changes, or none and returns false if the queue lacks capacity.
     pub fn propose_health(&mut self, updates: &[HealthUpdate]) -> bool {
         let commands = updates.len().div_ceil(HEALTH_CHANGES_MAX);
         if self.proposals.len() + commands > PROPOSALS_WAITING_MAX {

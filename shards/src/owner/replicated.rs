@@ -40,11 +40,11 @@ pub struct ReplicatedView {
     sweeps: VecDeque<ServiceId>,
     sweep_left: usize,
     next_sweep_ms: u64,
-    /// Unlisted services whose explicit settings are to be removed, and since when, by the tick
-    /// clock.
+    /// Unlisted services whose explicit settings are to be removed, each with the tick time at
+    /// which it was queued.
     expired: VecDeque<(u64, ServiceId)>,
-    /// Since when this node may propose removals, by the tick clock. Absence before that time is
-    /// no evidence: the instance may have been on a node that this one could not see.
+    /// Tick time since which this node may propose removals. Earlier absence of an instance proves
+    /// nothing: it may have been on a node that this one could not see.
     cleanup_since_ms: Option<u64>,
 }
 
@@ -86,7 +86,7 @@ impl ReplicatedView {
         self.cleanup_since_ms = self.cleanup_since_ms.and(Some(now.tick_ms));
     }
 
-    /// For a service that left the lists: its explicit settings will be removed if it stays unused.
+    /// Schedules the removal of an unlisted service's explicit settings, if it stays unused.
     pub fn expire(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         let has_settings = service.entry().is_some_and(|entry| entry.explicit.is_some());
         let Some(part) = service.replicated.as_mut().filter(|_| has_settings) else { return };
@@ -196,7 +196,7 @@ impl ReplicatedView {
         Ok(())
     }
 
-    /// Once a tick: ends old claims, removes unused settings and overrides.
+    /// Ends expired claims, and removes unused settings and overrides. Called on every tick.
     pub(super) fn maintain(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
         self.expire_claims(cx);
         let is_due = |since_ms| cx.now.tick_ms >= since_ms + cx.env.rules.expired_metadata_ms;
@@ -223,8 +223,8 @@ impl ReplicatedView {
         }
     }
 
-    /// The removal is proposed again from time to time, until it is done or the service is used
-    /// again.
+    /// Proposes the removal of unused explicit settings, and repeats that periodically until they
+    /// are removed or the service is used again.
     fn remove_expired(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
         for _ in 0..self.expired.len().min(CLEANED_PER_TICK_MAX) {
             let Some((since_ms, id)) = self.expired.pop_front() else { return };

@@ -1,9 +1,9 @@
 //! Retained publications: those that stay listed while their clients move to another node.
 //!
 //! A publication is retained if its client was redirected ([`Flags::RETAINED`]) or its node has
-//! departed. A registration of the same addresses supersedes it, on each node by itself. A retained
-//! publication never supersedes another one, and never adds an address to the list of a node that
-//! serves: its client may have registered elsewhere and deregistered since.
+//! departed. Each node independently drops it when the same addresses are registered again. A
+//! retained publication never supersedes another one, and never adds an address to a serving node's
+//! list: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RETURN_MS, RETURN_WAIT_MS_MAX};
@@ -27,11 +27,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 pub struct Retention {
     /// Departed nodes whose clients' instances are still listed.
     departed: Vec<Peer>,
-    /// By running time of the process in ms, and a sequence number.
+    /// Retained publications, keyed by their deadline in running time and a sequence number.
     deadlines: BTreeMap<(u64, u32), Moving>,
     sequence: u32,
-    /// Publications of slow SDKs that have superseded a retained one, and until when the end of
-    /// their connection counts as part of the same move.
+    /// Publications of slow SDKs that superseded a retained one, each with the time until which a
+    /// disconnect counts as part of the same move.
     resumed: HashMap<(ServiceId, ClientKey), u64>,
 }
 
@@ -40,7 +40,7 @@ pub struct Retention {
 struct Moving {
     id: ServiceId,
     client: ClientKey,
-    /// The running time at which it was retained.
+    /// The running time at which the publication was retained.
     since_ms: u64,
     grace_ms: u64,
 }
@@ -61,7 +61,8 @@ impl Retention {
         self.departed.extend(is_departed.then_some(peer));
     }
 
-    /// Whether a client that disconnects has only just moved here, and may be reconnecting again.
+    /// Returns true if a disconnecting client has only just moved here, and may be reconnecting
+    /// again. Clears that mark.
     pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
         self.resumed.remove(&(id, client)).is_some()
     }
@@ -89,8 +90,8 @@ impl Retention {
         matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
     }
 
-    /// Whether connected clients publish all addresses of a remote client's publication. This core
-    /// may not know yet that its node is gone.
+    /// Returns true if connected clients publish all addresses of a remote client's publication.
+    /// This core may not know yet that the remote node has departed.
     fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
         let ClientKey::Remote { peer, .. } = client else { return false };
         let is_published = |host: &Host| {
@@ -113,7 +114,7 @@ impl Retention {
         matches!(client, ClientKey::Remote { peer, .. } if has_departed(peer))
     }
 
-    /// Sets what a client of this node publishes. `Err` is Nacos' text if the service is
+    /// Stores a local client's publication. Fails with Nacos' error text if the service is
     /// persistent.
     pub fn put(
         &mut self,
@@ -127,7 +128,8 @@ impl Retention {
         Ok(id)
     }
 
-    /// Flags what a client of this node publishes, and starts the grace period if it has left.
+    /// Flags a local client's publication for retention, and starts the grace period if the client
+    /// has disconnected.
     pub(super) fn retain(
         &mut self,
         cx: &mut Context<'_>,
@@ -208,7 +210,7 @@ impl Retention {
                 elapsed_ms: run_time_ms.saturating_sub(since_ms),
             };
             match decide(retained, cx.env.reachability.conditions) {
-                // The conditions may improve earlier.
+                // Recheck before `until_ms`, because the cluster's conditions may improve earlier.
                 Decision::Keep { until_ms } => {
                     let at_ms =
                         since_ms.saturating_add(until_ms).min(run_time_ms + DISTRO_COMPARE_MS);
@@ -222,7 +224,7 @@ impl Retention {
         }
     }
 
-    /// A client of this node has registered: drops the retained publications that it supersedes.
+    /// Drops the retained publications that a local client's registration supersedes.
     fn supersede_locally(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some(superseded) = self.supersede(cx, id, client) else { return };
         if superseded.contains(Flags::SLOW_REDO) {
@@ -259,7 +261,8 @@ impl Retention {
         superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
     }
 
-    /// A client of this node has deregistered an address before it registered it again.
+    /// Drops the retained publications of an address that a local client deregistered without
+    /// registering it again first, and notifies the peers.
     pub(super) fn release_locally(
         &mut self,
         cx: &mut Context<'_>,
@@ -289,8 +292,8 @@ impl Retention {
         !released.is_empty()
     }
 
-    /// Whether a publication that another node has sent is retained and must not be listed. If an
-    /// earlier version is listed, it is dropped.
+    /// Returns true if a publication from another node is retained and must not be listed. Also
+    /// drops any listed earlier version of it.
     pub(super) fn rejects_retained(
         &mut self,
         cx: &mut Context<'_>,
@@ -312,8 +315,9 @@ impl Retention {
         rejects
     }
 
-    /// A peer no longer has a publication, and has sent no removal. Its client may have registered
-    /// on a node whose changes have not arrived yet. Returns whether it is retained.
+    /// Retains a publication that a peer dropped without sending a removal, since its client may
+    /// have registered on a node whose changes have not arrived yet. Returns true if it is
+    /// retained.
     pub(super) fn orphan(
         &mut self,
         cx: &mut Context<'_>,
@@ -392,8 +396,8 @@ impl Retention {
         Reply::Purged { next, over_limit, kept }
     }
 
-    /// Whether an HTTP client of a departed node is dead. A heartbeat on any other node would have
-    /// replaced this publication.
+    /// Returns true if an HTTP client of a departed node has timed out. A heartbeat on any other
+    /// node would have replaced this publication.
     fn has_timed_out(
         &self,
         env: &Environment,

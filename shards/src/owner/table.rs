@@ -40,9 +40,9 @@ pub struct ServiceTable {
     listing: Listing,
     publications: usize,
     instances: usize,
-    /// Persistent instances.
+    /// The number of persistent instances.
     persistent: usize,
-    /// What each namespace uses for ephemeral instances on this core.
+    /// Each namespace's usage for ephemeral instances on this core.
     ledger: Ledger,
     /// The changes to replicate to other nodes. `None` on a standalone node.
     distro: Option<Exchange>,
@@ -62,7 +62,8 @@ impl Deref for ServiceTable {
 /// Home cores and polling clients that have not been sent the latest state.
 #[derive(Debug)]
 struct Changes {
-    /// Per home core: services it has not been sent the latest state of. Each at most once.
+    /// Per home core, the services whose latest state it has not been sent. Each is queued at most
+    /// once.
     dirty: Vec<VecDeque<ServiceId>>,
     /// The number of entries in `dirty`.
     dirty_count: usize,
@@ -142,7 +143,8 @@ impl ServiceTable {
         &mut self.events
     }
 
-    /// For caches, subscriptions and queue flags. Publications must not be changed through it.
+    /// Returns a service for changing its caches, subscriptions and queue flags. Publications must
+    /// not be changed through it.
     pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {
         self.services.get(id)
     }
@@ -172,13 +174,14 @@ impl ServiceTable {
         self.services.at(self.services.find(key)?.slot())
     }
 
-    /// Whether the service exists for Nacos: published, created, or not cleaned up yet.
+    /// Returns true if the service exists in Nacos' sense: it is published, was created, or has not
+    /// been cleaned up yet.
     pub fn exists(&self, key: &ServiceKey) -> bool {
         self.service(key).is_some_and(|service| service.listed)
     }
 
-    /// From now on only higher revisions are used: clients may have seen this one before a restart,
-    /// or on another node.
+    /// Makes all further revisions higher than `revision`, which clients may have seen before a
+    /// restart or on another node.
     pub fn begin_above(&mut self, revision: u64) {
         self.changes.floor = self.changes.floor.max(revision);
         self.services.raise_floor(revision);
@@ -189,8 +192,9 @@ impl ServiceTable {
         self.changes.revision.max(self.services.created()).max(self.services.floor() + 1)
     }
 
-    /// Continues above a peer's revision. If that is far ahead of the clock, a starting node also
-    /// raises the services that it has loaded from the log, which no change would raise otherwise.
+    /// Makes all further revisions higher than a peer's. If that is far ahead of the clock, a
+    /// starting node also raises the revisions of the services loaded from the log, which no change
+    /// would raise otherwise.
     pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
         self.begin_above(revision);
@@ -299,7 +303,7 @@ impl ServiceTable {
         }
     }
 
-    /// Changes what a client publishes. `change` returns whether it did.
+    /// Modifies a client's publication. `change` returns true if it changed anything.
     pub fn change_publication(
         &mut self,
         now: Now,
@@ -474,7 +478,8 @@ impl ServiceTable {
         blocked
     }
 
-    /// True if a service has to wait before its list is built again.
+    /// Sends changes to one home core. Returns true if a service must wait before its list is built
+    /// again.
     fn drain_changes(
         &mut self,
         now: Now,
@@ -511,7 +516,7 @@ impl ServiceTable {
         paced
     }
 
-    /// Whether [`Self::drain`] or the journal has work.
+    /// Returns true if [`Self::drain`] or the journal has work.
     pub fn pending(&self, env: &Environment) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.pending()
@@ -535,7 +540,7 @@ impl ServiceTable {
         self.listing.clean(now, &mut self.services, &env.rules, on_unlisted);
     }
 
-    /// The counts of this table; the others are 0.
+    /// Returns this table's counts; the other fields are 0.
     pub fn counts(&self) -> ServiceCounts {
         ServiceCounts {
             services: self.services.len(),

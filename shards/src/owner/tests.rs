@@ -190,7 +190,7 @@ fn response_type_matches_request() {
 
 /// `naming.md` 17: one entry per connection, whatever its address; a batch replaces a batch.
 #[test]
-fn a_connection_has_one_entry_per_service() {
+fn publication_replaces_the_connections_previous_one() {
     let mut state = state();
     let key = service(1);
     let (a, b) = (waiter(1, 1), waiter(2, 1));
@@ -262,7 +262,7 @@ fn a_change_goes_once_to_each_interested_core() {
 }
 
 #[test]
-fn latest_state_waits_for_credit() {
+fn changes_coalesce_while_waiting_for_send_credit() {
     let mut state = state();
     let keys: Vec<ServiceKey> = (0..5).map(service).collect();
     for key in &keys {
@@ -290,7 +290,7 @@ fn latest_state_waits_for_credit() {
 }
 
 #[test]
-fn turn_is_bounded_despite_unlimited_credit() {
+fn changes_per_turn_are_limited_despite_unlimited_credit() {
     let mut state = state();
     let mut keys = vec![];
     for number in 0..CHANGES_PER_TURN_MAX + 10 {
@@ -308,9 +308,8 @@ fn turn_is_bounded_despite_unlimited_credit() {
     assert!(!state.pending());
 }
 
-/// However often a large service changes, its list is not built for every change.
 #[test]
-fn large_lists_are_paced() {
+fn large_list_is_not_rebuilt_for_every_change() {
     let mut state = state();
     let (large, small) = (service(1), service(2));
     for key in [&large, &small] {
@@ -409,7 +408,7 @@ fn cleaner_removes_services_empty_for_a_minute() {
     first.sort();
     let mut expected = vec![old.clone(), watched.clone()];
     expected.sort();
-    // `young` was 62 s empty as well.
+    // `young` has been empty for 62 s, so it is removed too.
     expected.push(young.clone());
     expected.sort();
     assert_eq!(first, expected);

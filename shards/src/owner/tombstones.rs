@@ -13,7 +13,8 @@ pub struct Tombstones {
     /// ms).
     ended: HashMap<u64, (Registration, u64)>,
     queue: VecDeque<(u64, u64)>,
-    /// Instances that are still listed, and since when.
+    /// Moving instances that are still listed, each with the tick time at which it was dropped by
+    /// its peer.
     moving: VecDeque<(u64, ServiceKey, ClientKey)>,
 }
 
@@ -46,8 +47,8 @@ impl Tombstones {
         self.ended.get(&hash).map(|(last, _)| *last)
     }
 
-    /// Whether another moving instance can be retained. Without a limit, a client that keeps
-    /// registering on nodes that then stop would exhaust memory.
+    /// Returns true if another moving instance can be retained. Without a limit, a client that
+    /// keeps registering on nodes that then stop would exhaust memory.
     pub fn has_capacity(&self) -> bool {
         self.moving.len() < HEARTBEATS_PER_CORE_MAX
     }

@@ -18,19 +18,21 @@ use std::collections::{HashMap, HashSet, VecDeque};
 /// Publications that changed since they were last saved, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Unsaved {
-    /// `None` before the first snapshot and after an overflow: the next save must be a snapshot.
+    /// The unsaved changes. `None` before the first snapshot and after an overflow: the next save
+    /// must be a snapshot.
     changes: Option<VecDeque<(ServiceKey, ClientKey)>>,
     limit: usize,
 }
 
 impl Unsaved {
-    /// Starts recording, because a snapshot of this many publications begins.
+    /// Restarts recording at the beginning of a snapshot of this many publications.
     pub(super) fn restart(&mut self, publications: usize) {
         self.changes = Some(VecDeque::new());
         self.limit = UNSAVED_CHANGES_MIN.max(publications / 4);
     }
 
-    /// Must be called for every publication that is added, changed, renamed or removed.
+    /// Records a change. Must be called whenever a publication is added, changed, renamed or
+    /// removed.
     pub(super) fn record(&mut self, service: &ServiceKey, client: ClientKey) {
         let Some(changes) = &mut self.changes else { return };
         if changes.len() < self.limit {
@@ -119,8 +121,8 @@ pub fn compact(items: &Items) -> Items {
     latest.into_iter().flatten().cloned().collect()
 }
 
-/// The encoded service and client of a put or a removal, and whether it is a put: a removal ends
-/// after them. This avoids decoding every instance twice at startup.
+/// Returns the encoded service and client of an item, and true if it is a put (a removal has no
+/// further bytes). This avoids decoding every instance twice at startup.
 fn publication_name(item: &[u8]) -> Option<(&[u8], bool)> {
     let body = item.get(1..)?;
     let mut reader = Reader::new(body);

@@ -1,7 +1,7 @@
 //! The JSON of every response and push of the naming and connection modules (`grpc-protocol.md` 11,
 //! 13).
 //!
-//! Clients accept the keys in any order; which keys are present is as in Nacos. Responses carry no
+//! Clients accept the keys in any order, but the set of keys matches Nacos. Responses carry no
 //! `requestId`; requests to a client carry `headers` (empty) and `module`.
 
 use crate::budget::BudgetRejection;
@@ -219,11 +219,11 @@ pub fn connect_reset(
 pub struct FuzzySync<'a, N> {
     pub kind: SyncKind,
     pub pattern: &'a str,
-    /// Empty with [`SyncKind::Finish`].
+    /// The changed names; empty for [`SyncKind::Finish`].
     pub contexts: &'a [(N, NameChange)],
-    /// With [`SyncKind::Finish`] 1 (naming) or 0 (config).
+    /// The number of batches. For [`SyncKind::Finish`], 1 in naming and 0 in config.
     pub total_batch: usize,
-    /// From 1.
+    /// The number of this batch, counted from 1.
     pub current_batch: usize,
 }
 
@@ -397,8 +397,8 @@ impl GrpcRejection {
         Self::typed(format!("Param check invalid:{reason}"))
     }
 
-    /// Nacos throws an exception here, so the response is an `ErrorResponse` with the code in both
-    /// members.
+    /// Rejects an unknown operation type. Nacos throws an exception here, so the response is an
+    /// `ErrorResponse` with the code in both members.
     pub(crate) fn unsupported(operation: Option<&str>) -> Self {
         let operation = operation.unwrap_or("null");
         Self {

@@ -29,7 +29,7 @@ pub enum Op {
     /// dataId and the content that the client has.
     ConfigListen(String, Option<String>),
     ConfigUnlisten(String),
-    /// Like `Watch`, for configs.
+    /// A config fuzzy watch: the pattern, and the names already known (`None` for the first watch).
     ConfigWatch(&'static str, Option<Vec<String>>),
     ConfigCancel(&'static str),
 }
@@ -160,12 +160,12 @@ pub struct Session {
     pub conn: ConnKey,
     pub core: Core,
     pub set_up: bool,
-    /// Whether it reads messages.
+    /// True while the client reads its messages.
     pub reads: bool,
-    /// Whether it neither reads nor sends.
+    /// True while the client neither reads nor sends.
     pub frozen: bool,
     pub unread: VecDeque<ServerMessage>,
-    /// The server was notified that it does not read.
+    /// True if the server was notified that the client does not read.
     pub congested: bool,
     /// Arrival time of the last message in each direction. Messages on a connection keep their
     /// order.
@@ -191,17 +191,17 @@ pub struct ReceivedList {
     pub pushes: u64,
 }
 
-/// What a client does after a message.
+/// A client's reaction to a message.
 #[derive(Debug)]
 pub enum Reaction {
     Nothing,
-    /// Acknowledges it, unless a fault prevents that.
+    /// Acknowledges the push, unless an injected fault prevents that.
     Ack(u64),
-    /// Always acknowledges it: it is a detection or reset request.
+    /// Acknowledges a detection or reset request, regardless of faults.
     Alive(u64),
     /// A response was received on this stream.
     Responded(u32),
-    /// Acknowledges it, unless a fault prevents that, and sends requests.
+    /// Acknowledges the push, unless an injected fault prevents that, and sends requests.
     AckAndSend(u64, Vec<Op>),
     /// Sends requests after a delay.
     SendLater(Vec<Op>),
@@ -368,7 +368,7 @@ fn apply_changes<'a>(
     }
 }
 
-/// Whether a name matches a pattern. Supports only the kinds of patterns that the simulation uses.
+/// Matches a name against a pattern. Supports only the kinds of patterns that the simulation uses.
 pub fn matches(pattern: &str, name: &str) -> bool {
     let pattern: Vec<_> = pattern.split(">>").collect();
     let name: Vec<_> = name.split("@@").collect();

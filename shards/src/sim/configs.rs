@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// Patterns of the clients' fuzzy watches of configs.
 pub const PATTERNS: [&str; 3] = ["public>>*>>*", "public>>g>>c1*", ">>g>>c2"];
 
-/// Replaces Raft and the disk.
+/// A simulated log that replaces Raft and the disk.
 pub struct Log {
     pub tables: Arc<Tables>,
     state: ReplicatedState,
@@ -200,10 +200,10 @@ fn content(read: &Decoded) -> Option<Option<String>> {
     (read.success() || absent).then(|| read.success().then(|| read.text("content")))
 }
 
-/// What one client knows of configs.
+/// The config state of one client.
 #[derive(Debug, Default)]
 pub struct ClientConfigs {
-    /// The content it has of each config it listens to.
+    /// The client's copy of each config that it listens to.
     pub configs: BTreeMap<String, Option<String>>,
     /// Known names of each fuzzy watch.
     pub names: BTreeMap<&'static str, BTreeSet<String>>,
@@ -383,7 +383,7 @@ fn name(group_key: &str) -> String {
     group_key.split('+').next().unwrap_or_default().to_owned()
 }
 
-/// Whether a dataId matches a pattern. Supports only the patterns that the simulation uses.
+/// Matches a dataId against a pattern. Supports only the patterns that the simulation uses.
 pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
     let pattern =
         if pattern.starts_with(">>") { format!("public{pattern}") } else { pattern.into() };

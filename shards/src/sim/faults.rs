@@ -91,7 +91,8 @@ impl Faults {
         faults.settings.config.fuzzy_batch = random.pick(&[1, 20]);
         if random.percent(30) {
             faults.settings.push_window = PushWindowLimits {
-                // An empty list has about 200 bytes, so services cross the second size.
+                // An empty list has about 200 bytes, so services cross the 300-byte threshold
+                // during a run.
                 large_bytes: random.pick(&[0, 300]),
                 in_flight_bytes: random.pick(&[1, 2_000]),
                 drain_bytes: random.pick(&[1, 100_000]),

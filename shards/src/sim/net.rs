@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 /// The node and core of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ShardAddr {
-    /// Always 0: each node has its own queues.
+    /// The node index. Always 0, because each node has its own queues.
     pub node: u16,
     pub core: Core,
 }
@@ -29,7 +29,8 @@ impl CoreMessage {
         }
     }
 
-    /// Changes use the same queue as responses, but have a limit of their own.
+    /// Returns true for a change notification. Changes share the response queue, but have a limit
+    /// of their own.
     fn is_change(&self) -> bool {
         matches!(self, CoreMessage::CoreReply(core_reply) if !core_reply.is_response())
     }
@@ -41,7 +42,7 @@ pub struct Net {
     limits: QueueLimits,
     /// Cores of one node.
     cores: usize,
-    /// Grouped by destination, then by source; two queues for each source.
+    /// The queues, grouped by destination and then by source; two for each source.
     queues: Vec<Queue>,
     pub messages_sent: u64,
 }
@@ -125,7 +126,7 @@ impl Net {
         Some((ShardAddr { node: to.node, core: Core((at / 2) as u16) }, message))
     }
 
-    /// When the next message to `to` arrives.
+    /// Arrival time of the next message to `to`.
     pub fn next_ms(&self, to: ShardAddr) -> Option<u64> {
         let first = |queue: &Queue| queue.messages.front().map(|message| message.0);
         self.queues_to(to).iter().filter_map(first).min()

@@ -7,7 +7,7 @@ use crate::sim::shadow::ExpectedServices;
 use crate::sim::world::World;
 use std::collections::BTreeSet;
 
-/// What is still in progress, if anything. A run is finished when this is `None`.
+/// Describes any work that is still in progress. A run is finished when this returns `None`.
 pub fn pending_work(world: &World) -> Option<String> {
     if !world.log.is_idle() {
         return Some("commands are waiting in the log".to_owned());

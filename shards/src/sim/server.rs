@@ -52,7 +52,7 @@ pub enum Input {
         ticket: u32,
         call: Call,
     },
-    /// Only on the Raft core, like `Proposed`.
+    /// A committed batch. Like `Proposed`, it is delivered only to the Raft core.
     Applied {
         changes: Arc<[ConfigChange]>,
         slots: Arc<[u32]>,
@@ -133,7 +133,7 @@ pub struct Server {
     pub addr: ShardAddr,
     pub shard: Shard,
     pub inbox: VecDeque<Input>,
-    /// Time of its next turn.
+    /// Time of the core's next turn.
     pub turn_ms: Option<u64>,
     /// The core is stalled until this time.
     pub stalled_until_ms: u64,
@@ -181,7 +181,7 @@ impl Server {
         slot.client.filter(|_| slot.generation == conn.generation)
     }
 
-    /// The transport is closed. Its slot can be reused.
+    /// Frees the slot of a closed transport for reuse.
     pub fn release(&mut self, conn: ConnKey) {
         if self.client_of(conn).is_some() {
             self.slots[conn.slot as usize].client = None;

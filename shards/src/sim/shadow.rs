@@ -44,7 +44,7 @@ impl Expected {
 #[derive(Debug, Default)]
 pub struct ExpectedServices {
     instances: BTreeMap<ServiceKey, Vec<Instance>>,
-    /// One for each connection and service.
+    /// The number of publications: one per connection and service.
     pub publications: usize,
     pub subscriptions: usize,
 }

@@ -22,7 +22,7 @@ pub enum Action {
     Reading(bool),
     /// Does nothing for so many milliseconds.
     Freeze(u64),
-    /// Disconnects. `is_graceful`: the server still receives everything sent before.
+    /// Disconnects. If `is_graceful`, the server still receives everything sent before.
     Leave {
         is_graceful: bool,
     },

@@ -76,7 +76,7 @@ pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, 
     }
 }
 
-/// Calls about a whole service, several instances, or names.
+/// Validates calls about a whole service, several instances, or service names.
 fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
     match call {
         Call::EditMany { name, instances, mut edit, mode } => {
@@ -310,8 +310,8 @@ fn checked_settings(
     Ok((service, settings))
 }
 
-/// Whether a client with this agent accepts datagrams (`http-api.md` 3.5): its software is listed
-/// here, in at least the listed version.
+/// Returns true if a client with this user agent accepts UDP pushes (`http-api.md` 3.5), based on
+/// its SDK and a minimum version.
 pub fn accepts_datagrams(agent: &str) -> bool {
     const CLIENTS: [(&str, [u32; 3]); 6] = [
         ("Nacos-Java-Client:v", [0, 1, 0]),

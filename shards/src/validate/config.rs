@@ -70,7 +70,7 @@ enum Writer {
 }
 
 impl Writer {
-    /// The limits for the writer's command. Fails if it may not write this config.
+    /// Returns the limits for the writer's command. Fails if the writer may not change this config.
     fn limits(
         self,
         name: ConfigName<'_>,
@@ -91,14 +91,14 @@ impl Writer {
 /// One part of a config's name: dataId, group or tenant.
 pub type Part<'a> = Option<&'a str>;
 
-/// Why a request is invalid. Converted to the error format of gRPC or HTTP.
+/// An invalid request. Converts to the error format of gRPC or HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidationError {
     pub class: ErrorClass,
     pub text: Cow<'static, str>,
 }
 
-/// Where Nacos reports the error, which determines the error code.
+/// The stage at which Nacos reports the error, which determines the error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
     /// The parameter check of all requests.
@@ -132,7 +132,7 @@ impl From<ValidationError> for CallError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueryOp<'a> {
     pub name: ConfigName<'a>,
-    /// Never blank.
+    /// The requested tag; never blank.
     pub tag: Option<&'a str>,
 }
 
@@ -238,7 +238,7 @@ fn publish_as(
     Ok(Command::Publish(publish).encode())
 }
 
-/// The release with its beta addresses, if it has any, normalized into `buffer`.
+/// Normalizes the addresses of a beta release into `buffer`. Other releases are returned unchanged.
 fn normalized<'a>(
     mut gray: GrayDraft<'a>,
     buffer: &'a mut String,
@@ -285,7 +285,8 @@ pub fn bulk(command: &[u8], tables: &Tables) -> Result<(), ValidationError> {
     }
 }
 
-/// Checks that a config is a user's, both as it is stored and with these tags.
+/// Checks that a config belongs to a user and not to the AI registry, both as stored and with these
+/// tags.
 pub fn user_config(
     name: ConfigName<'_>,
     tags: &str,
@@ -420,7 +421,7 @@ fn checked_name<'a>(
     }
     let namespace = tenant.filter(|tenant| !is_blank(tenant)).map_or(PUBLIC, str::trim);
     let name = ConfigName { data_id: data_id.unwrap_or(""), group: group.unwrap_or(""), namespace };
-    // Such names only get here while the parameter check is off.
+    // Invalid names only get here while the parameter check is off.
     let text = "a part of the name is over 65535 bytes, or has a NUL";
     if name.is_valid() { Ok(name) } else { Err(invalid(text)) }
 }
@@ -444,7 +445,8 @@ fn check_handler_name([data_id, group, _]: [Part<'_>; 3]) -> Result<(), Validati
     Ok(())
 }
 
-/// Whether the text consists of letters and digits of the Basic Multilingual Plane, and `_ - . :`.
+/// Returns true if `text` has only letters and digits of the Basic Multilingual Plane, and `_ - .
+/// :`.
 pub(super) fn is_legal(text: &str) -> bool {
     let letter = |char: char| char.is_alphanumeric() && u32::from(char) <= 0xffff;
     text.chars().all(|char| letter(char) || matches!(char, '_' | '-' | '.' | ':'))
@@ -488,7 +490,7 @@ fn exception(text: String) -> ValidationError {
     ValidationError { class: ErrorClass::Exception, text: text.into() }
 }
 
-/// Whether the client sent no tenant, so that its notifications omit it.
+/// Returns true if the client sent no tenant, so that its notifications omit it.
 pub fn is_blank_tenant(tenant: &Option<Text<'_>>) -> bool {
     tenant.as_deref().is_none_or(is_blank)
 }

@@ -24,8 +24,8 @@ pub fn name(name: &str) -> Result<&str, CallError> {
 }
 
 /// # Errors
-/// The name is invalid, the type or version of the rule is unknown, its expression is invalid, or
-/// the name or the priority is reserved for another type.
+/// Validates a named gray release. Fails for an invalid name or expression, an unknown rule type or
+/// version, or a name or priority reserved for another type.
 pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
     let name = name(&gray.name)?;
     let Some(kind) = RuleKind::from_name(&gray.rule_type, &gray.version) else {
@@ -52,7 +52,7 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
     })
 }
 
-/// The releases that `betaIps` and `tag` create have fixed names and the two highest priorities.
+/// Rejects the names and priorities reserved for the releases that `betaIps` and `tag` create.
 fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallError> {
     for (owner, rule_type, has_reserved_name) in [
         (RuleKind::Beta, "beta", name == BETA),

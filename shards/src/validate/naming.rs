@@ -54,7 +54,8 @@ impl<'a> Name<'a> {
         })
     }
 
-    /// The same client may send absent, null, `""` or `"public"` for the default namespace.
+    /// The namespace, or `public` if it is absent or blank. The same client may use any of these
+    /// spellings.
     pub(crate) fn namespace(self) -> &'a str {
         self.namespace.filter(|text| !is_blank(text)).unwrap_or(PUBLIC)
     }

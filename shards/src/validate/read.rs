@@ -52,10 +52,8 @@ impl ReadResult {
     }
 }
 
-/// Reads one config as this client receives it, on any core.
-///
-/// # Errors
-/// If the name is illegal or the log was not replayed yet.
+/// Reads the variant of a config that this client receives. Fails if the name is invalid or the log
+/// has not been replayed yet.
 pub fn find(
     tables: &Tables,
     rules: &ConfigSettings,
@@ -89,11 +87,8 @@ pub fn entry(
     Ok(tables.get(name))
 }
 
-/// Checks that the log was replayed. Before that, a "no such config" response would be wrong and
-/// make clients delete their copies.
-///
-/// # Errors
-/// 503 until then.
+/// Fails with 503 until the log has been replayed. Before that, a "no such config" response would
+/// be wrong and make clients delete their copies.
 pub fn check_ready(tables: &Tables) -> Result<(), CallError> {
     match tables.is_ready() {
         true => Ok(()),

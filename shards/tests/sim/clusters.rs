@@ -45,12 +45,12 @@ fn run_half(offset: u64) {
 }
 
 #[test]
-fn even_seeds() {
+fn cluster_invariants_hold_for_even_seeds() {
     run_half(0);
 }
 
 #[test]
-fn odd_seeds() {
+fn cluster_invariants_hold_for_odd_seeds() {
     run_half(1);
 }
 
@@ -89,36 +89,36 @@ fn assert_found(bug: PlantedBug) {
 }
 
 #[test]
-fn a_dropped_delta_is_found() {
+fn simulation_detects_a_dropped_delta() {
     assert_found(PlantedBug::DeltaIsDropped);
 }
 
 #[test]
-fn a_skipped_repair_is_found() {
+fn simulation_detects_a_skipped_repair() {
     assert_found(PlantedBug::RepairIsSkipped);
 }
 
 #[test]
-fn a_late_message_of_an_old_connection_is_found() {
+fn simulation_detects_messages_applied_from_an_old_connection() {
     assert_found(PlantedBug::OldLinkCounts);
 }
 
 #[test]
-fn a_redirect_that_withdraws_instances_is_found() {
+fn simulation_detects_instances_withdrawn_on_redirect() {
     assert_found(PlantedBug::RedirectWithdraws);
 }
 
 #[test]
-fn a_close_before_the_client_has_reconnected_is_found() {
+fn simulation_detects_a_redirected_client_closed_too_early() {
     assert_found(PlantedBug::RedirectClosesEarly);
 }
 
 #[test]
-fn instances_that_expire_while_a_core_link_is_broken_are_found() {
+fn simulation_detects_expiry_while_a_core_link_is_broken() {
     assert_found(PlantedBug::BrokenLinkIsIgnored);
 }
 
 #[test]
-fn instances_that_expire_during_a_partition_are_found() {
+fn simulation_detects_expiry_during_a_partition() {
     assert_found(PlantedBug::UnreachableIsDown);
 }

@@ -44,22 +44,22 @@ fn run_quarter(offset: u64) {
 }
 
 #[test]
-fn seeds_0_mod_4() {
+fn node_invariants_hold_for_seeds_0_mod_4() {
     run_quarter(0);
 }
 
 #[test]
-fn seeds_1_mod_4() {
+fn node_invariants_hold_for_seeds_1_mod_4() {
     run_quarter(1);
 }
 
 #[test]
-fn seeds_2_mod_4() {
+fn node_invariants_hold_for_seeds_2_mod_4() {
     run_quarter(2);
 }
 
 #[test]
-fn seeds_3_mod_4() {
+fn node_invariants_hold_for_seeds_3_mod_4() {
     run_quarter(3);
 }
 
@@ -99,31 +99,31 @@ fn assert_found(bug: PlantedBug) {
 }
 
 #[test]
-fn an_ack_that_forgets_a_newer_state_is_found() {
+fn simulation_detects_an_ack_that_drops_a_held_state() {
     assert_found(PlantedBug::AckForgetsHeld);
 }
 
 #[test]
-fn a_cursor_moved_by_leaving_is_found() {
+fn simulation_detects_a_fan_out_cursor_moved_by_unsubscribe() {
     assert_found(PlantedBug::LeavingMovesCursor);
 }
 
 #[test]
-fn a_dropped_withdrawal_is_found() {
+fn simulation_detects_a_dropped_withdrawal() {
     assert_found(PlantedBug::WithdrawIsRefusable);
 }
 
 #[test]
-fn an_overtaken_request_is_found() {
+fn simulation_detects_reordered_core_requests() {
     assert_found(PlantedBug::WaitingIsOvertaken);
 }
 
 #[test]
-fn a_late_response_that_subscribes_is_found() {
+fn simulation_detects_a_late_response_that_resubscribes() {
     assert_found(PlantedBug::LateAnswerSubscribes);
 }
 
 #[test]
-fn a_push_taken_to_cover_later_changes_is_found() {
+fn simulation_detects_a_change_lost_behind_a_push_in_flight() {
     assert_found(PlantedBug::PushInFlightCovers);
 }

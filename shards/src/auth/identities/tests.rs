@@ -35,9 +35,8 @@ fn sample_identities() -> Identities {
     all
 }
 
-/// The decision for each user × resource × action.
 #[test]
-fn decision_matrix() {
+fn decisions_match_for_each_user_resource_and_action() {
     let all = sample_identities();
     let dev =
         Resource::Item { namespace: "dev", group: "G", kind: ResourceKind::Config, name: "a" };
@@ -46,7 +45,7 @@ fn decision_matrix() {
     let ops = Resource::Named("/v1/cs/ops");
     let console = Resource::Named("console/users");
     let cases = [dev, public, ops, console];
-    // For each resource: read, write.
+    // Each row has a (read, write) pair for each resource of `cases`.
     for (name, expected) in [
         ("reader", [true, false, false, false, false, false, false, false]),
         ("writer", [false, true, false, false, false, false, false, false]),
@@ -76,7 +75,7 @@ fn decision_matrix() {
 }
 
 #[test]
-fn readable_namespaces() {
+fn namespace_is_readable_only_with_a_read_permission() {
     let all = sample_identities();
     for (name, expected) in [
         ("reader", [true, false]),
@@ -94,7 +93,7 @@ fn readable_namespaces() {
 }
 
 #[test]
-fn admin_queries() {
+fn role_and_permission_lookups_match_the_table() {
     let all = sample_identities();
     assert!(all.has_administrator() && !Identities::default().has_administrator());
     assert!(all.has_role("reader") && !all.has_role("nothing"));

@@ -14,7 +14,7 @@ fn covers(stored: &str, resource: Resource<'_>) -> bool {
 }
 
 #[test]
-fn typical_patterns() {
+fn typical_patterns_cover_the_expected_resources() {
     for (stored, resource, expected) in [
         ("public:*:*", config("", "G", "a"), true),
         ("public:*:*", config("public", "G", "a"), true),
@@ -108,7 +108,7 @@ fn stored_text_round_trips() {
     }
 }
 
-/// A simple recursive implementation.
+/// A simple recursive glob matcher, used as the reference.
 fn oracle(pattern: &[u8], text: &[u8]) -> bool {
     match (pattern, text) {
         ([], []) => true,

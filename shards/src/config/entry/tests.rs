@@ -11,7 +11,7 @@ fn text(variant: &Variant) -> String {
     String::from_utf8(found.json.chunks().concat()).unwrap()
 }
 
-/// Equal, field for field, to recorded responses of the Java server 3.1.1.
+/// The expected responses were recorded from Nacos 3.1.1.
 #[test]
 fn responses_match_reference_server() {
     let details = Details { config_type: "yaml", ..Details::default() };
@@ -47,7 +47,7 @@ fn content_survives_escaping() {
 }
 
 #[test]
-fn the_first_rule_that_matches_wins() {
+fn client_gets_the_matching_gray_variant_with_highest_priority() {
     use crate::key::ConfigName;
     let gray = |name: &str, kind, expression, priority| {
         let rule = Rule { kind, expression, priority };

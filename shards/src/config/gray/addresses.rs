@@ -7,13 +7,14 @@ use std::net::IpAddr;
 #[error("'{0:.64}' is not an IP address")]
 pub struct AddressError(String);
 
-/// Java clients report an IPv6 address in brackets, and possibly with its zone.
+/// Parses an IP address. Accepts IPv6 in brackets and with a zone, as Java clients report it.
 fn parse(text: &str) -> Option<IpAddr> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     Some(bare.split('%').next()?.parse::<IpAddr>().ok()?.to_canonical())
 }
 
-/// The list with only commas between its addresses, which Nacos and earlier releases require.
+/// Rewrites an address list with commas as the only separator, which Nacos and earlier releases
+/// require.
 ///
 /// # Errors
 /// An item is not an IP address, or there is none.
@@ -25,7 +26,7 @@ pub fn normalize(addresses: &str) -> Result<String, AddressError> {
 /// Whether the list contains the client. Also accepts unnormalized lists stored by other servers.
 pub(super) fn contains(addresses: &str, client: &str) -> bool {
     let address = parse(client);
-    // Only IPv6 has several spellings.
+    // Parse only for IPv6, since an IPv4 address has a single spelling.
     let is_equal = |text: &str| {
         (text.contains(':') || client.contains(':')) && address.is_some() && parse(text) == address
     };
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_lists_match_in_any_spelling() {
+    fn address_list_matches_any_spelling_of_an_address() {
         for client in ["10.0.0.2", "::ffff:10.0.0.2", "[0:0:0:0:0:0:0:1]", "host"] {
             assert!(contains("10.0.0.1, 10.0.0.2，::1\nhost", client), "{client}");
         }

@@ -53,8 +53,7 @@ fn names_with_common_prefix_are_contiguous() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Behaves like an ordered set, with small and large batches. Clones made earlier do not
-    /// change.
+    /// Uses small and large batches, and checks that earlier clones do not change.
     #[test]
     fn names_behave_like_ordered_set(
         batches in proptest::collection::vec(

@@ -55,7 +55,7 @@ impl Pattern {
         }
     }
 
-    /// The same pattern, ignoring ASCII case.
+    /// Returns an ASCII case-insensitive copy of this pattern.
     pub(super) fn ignoring_case(&self) -> Self {
         let text = self.text.to_ascii_lowercase();
         let lower =

@@ -22,7 +22,8 @@ pub struct NameRanges<'a> {
 }
 
 impl<'a> NameRanges<'a> {
-    /// `None`: the filter compares more than names, or its matches are not contiguous.
+    /// Starts a search. Returns `None` if the filter compares more than names, or its matches are
+    /// not contiguous.
     pub fn new(filter: &'a Filter, tables: &Tables) -> Option<Self> {
         let Filter { namespace, data_id, group, .. } = filter;
         let has_gaps = filter.hidden.as_ref().is_some_and(|hidden| match group.name_range() {

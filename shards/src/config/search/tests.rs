@@ -105,7 +105,6 @@ fn name_scan_finds_non_contiguous_matches() {
     assert!(NameScan::new(&content, tables, 1, 0..1).is_none());
 }
 
-/// For filters that compare names only, the ranges contain what a full scan finds.
 #[test]
 fn name_ranges_match_full_scan() {
     let mut centre = ConfigFixture::new(Settings::default());

@@ -1,14 +1,14 @@
-//! Nodes that assess each other over a network with broken links.
+//! Tests the assessment on simulated nodes with broken links.
 
 use super::*;
 
 const STEP_MS: u64 = 500;
 
-/// Node 0 is the leader while it reaches a majority.
+/// A simulated cluster. Node 0 is the leader while it reaches a quorum.
 struct Cluster {
     nodes: Vec<Assessment>,
     now_ms: u64,
-    /// Connections that the first node opens to the second fail.
+    /// (from, to) pairs whose connections fail.
     cut: Vec<(u64, u64)>,
     /// Like `cut`, but only for core links.
     failing: Vec<(u64, u64)>,
@@ -104,7 +104,7 @@ fn followers_that_lose_each_other_become_unready_after_a_delay() {
 }
 
 #[test]
-fn a_node_whose_core_links_fail_is_unready_only_while_a_complete_node_exists() {
+fn failing_core_links_cause_unreadiness_only_if_a_peer_is_complete() {
     let mut cluster = Cluster::new(3);
     cluster.failing = vec![(2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
@@ -117,7 +117,7 @@ fn a_node_whose_core_links_fail_is_unready_only_while_a_complete_node_exists() {
 }
 
 #[test]
-fn an_unready_node_stays_unready_through_a_short_loss_of_all_contact() {
+fn unready_node_stays_unready_during_brief_isolation() {
     let mut cluster = Cluster::new(3);
     cluster.failing = vec![(2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
@@ -148,7 +148,7 @@ fn brief_isolation_suspends_expiry_only_briefly() {
 }
 
 #[test]
-fn all_nodes_exclude_one_that_receives_no_instances() {
+fn node_that_receives_no_instances_is_excluded_by_all() {
     let mut cluster = Cluster::new(3);
     cluster.failing = vec![(1, 0), (2, 0)];
     cluster.run_for(INCOMPLETE_UNREADY_MS);
@@ -169,7 +169,7 @@ fn leadership_is_transferred_when_any_leader_link_fails() {
 }
 
 #[test]
-fn an_isolated_node_stays_ready_and_blocks_cleanup_for_as_long_as_it_is_absent() {
+fn isolated_node_stays_ready_and_blocks_cleanup_while_absent() {
     let mut cluster = Cluster::new(3);
     cluster.isolate(2);
     cluster.run_for(179_000);
@@ -198,7 +198,7 @@ fn node_that_cannot_send_leaves_other_nodes_ready() {
 }
 
 #[test]
-fn the_survivor_of_announced_shutdowns_keeps_its_clients_and_expires_instances() {
+fn last_node_after_graceful_shutdowns_is_not_isolated() {
     let mut cluster = Cluster::new(3);
     cluster.shut_down = vec![0, 1];
     cluster.run_for(STEP_MS);
@@ -208,7 +208,7 @@ fn the_survivor_of_announced_shutdowns_keeps_its_clients_and_expires_instances()
 }
 
 #[test]
-fn the_first_complete_node_after_a_partition_does_not_replace_the_others_at_once() {
+fn incomplete_nodes_stay_ready_briefly_after_a_peer_recovers() {
     let mut cluster = Cluster::new(3);
     cluster.failing = vec![(2, 1), (1, 0), (0, 2)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);

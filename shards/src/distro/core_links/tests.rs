@@ -56,7 +56,7 @@ fn a_full_queue_closes_its_link_only() {
 }
 
 #[test]
-fn a_stall_discards_what_was_queued() {
+fn core_stall_closes_links_and_discards_queued_changes() {
     let mut links = links();
     links.put(&vec![change(0, 1)], None);
     links.check_stall(2_000);
@@ -64,7 +64,7 @@ fn a_stall_discards_what_was_queued() {
 }
 
 #[test]
-fn a_repair_is_sent_page_by_page_and_not_by_a_stopping_node() {
+fn repair_is_paged_and_skipped_on_a_stopping_node() {
     let mut links = links();
     let differ = |slots| Some(Differences { has_compared: true, slots }.encode());
     links.put(&Vec::new(), Some(&digests()));

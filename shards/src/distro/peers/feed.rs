@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub run: Run,
-    /// It has run long enough to have the instances of all its clients.
+    /// The node has run long enough to have the instances of all its clients.
     pub is_settled: bool,
-    /// It has finished starting.
+    /// The node has finished starting.
     pub serves: bool,
 }
 
@@ -34,24 +34,25 @@ enum ConnectionState {
 
 #[derive(Debug)]
 pub struct Feed {
-    /// Its number among all feeds of this node's run.
+    /// Unique id of this feed within this node's run.
     pub number: u32,
     link: ConnectionState,
     queue: Queue,
     /// The digests of the message in flight.
     compared_slots: Option<DigestSlots>,
-    /// `None` while the node is unreachable.
+    /// The peer's identity; `None` while it is unreachable.
     pub identity: Option<PeerIdentity>,
     /// The run that has received this node's retained publications.
     pub introduced: Option<Run>,
-    /// Slots are being sent again.
+    /// True while differing slots are being resent.
     pub is_repairing: bool,
     repair_rate: RepairRate,
-    /// The jobs that wait until most of what is queued was sent.
+    /// Jobs that wait for the queue to drain.
     pub parked: Vec<u32>,
     /// Number of slots that differed at the last comparison, by the slot range of the digests.
     mismatched: BTreeMap<(u16, u16), usize>,
-    /// Whether all slots have been equal at some time since the introduction.
+    /// True if all slots have matched at some time since the peer received the retained
+    /// publications.
     pub was_synced: bool,
     /// The run that has announced its shutdown, until a later one connects.
     pub shut_down: Option<Run>,
@@ -126,7 +127,7 @@ impl Feed {
         }
     }
 
-    /// Like [`Feed::put`], but also before the introduction.
+    /// Like [`Feed::put`], but also queues before the peer has received the retained publications.
     pub fn queue(&mut self, batch: QueueEntry) {
         if self.is_down() {
             return;
@@ -159,9 +160,9 @@ impl Feed {
         self.queue.bytes() >= FEED_BYTES_MAX / 2
     }
 
-    /// Records the response to a message. Returns whether the differing slots must be resent, which
-    /// they need not if a repair was queued after the digests. Otherwise each queued comparison
-    /// would trigger another repair and comparison.
+    /// Records the response to a message. Returns true if the differing slots must be resent, or
+    /// false if a repair was already queued after the digests. Otherwise every queued comparison
+    /// would trigger another repair.
     pub fn on_compared(&mut self, response: &Differences) -> bool {
         let Some(compares) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;

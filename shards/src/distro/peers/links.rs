@@ -1,5 +1,5 @@
-//! Which [core links](crate::distro::link) exist. The rules that order them against the decisions
-//! about peers:
+//! Decides which [core links](crate::distro::link) exist. These rules order link events relative to
+//! peer state changes:
 //!
 //! 1. Links are opened only after the peer has acknowledged [`Control::CoreLinks`]. That item
 //!    follows the retained publications and every change that was sent on the control connection,
@@ -37,8 +37,8 @@ enum State {
 }
 
 impl Peers {
-    /// From now on changes and repairs are sent on core links. Changes that are made until a link
-    /// is open reach its peer with the first repair, as after any reconnect.
+    /// Switches changes and repairs to core links. Changes made before a link opens reach its peer
+    /// with the first repair, as after any reconnect.
     pub fn enable_links(&mut self) {
         if !std::mem::replace(&mut self.uses_links, true) {
             self.notify_cores(|| Request::Link(LinkRequest::Enable));
@@ -138,7 +138,8 @@ impl Peers {
         self.links.insert(number, Link { feed, core, slots, state: State::Closed { until_ms } });
     }
 
-    /// Every peer may connect to one node at the same time, so each takes a share of the limit.
+    /// Opens a feed's links that are due. All peers may connect to one node at once, so each uses
+    /// only its share of the handshake limit.
     fn open_links(&mut self, now_ms: u64, number: u32) {
         let share = (LINK_HANDSHAKES_MAX / self.feeds.len().max(1)).max(1);
         let Some(feed) = self.feed(number).filter(|feed| feed.has_links) else { return };
@@ -166,7 +167,7 @@ impl Peers {
     /// Replaces a closed link by one with a new number.
     fn retry_link(&mut self, now_ms: u64, number: u32) {
         let Some(link) = self.links.remove(&number) else { return };
-        // The next heartbeat shows whether the whole peer is gone.
+        // Send a heartbeat now, to find out whether the whole peer is down.
         if let Some(feed) = self.feed(link.feed) {
             feed.heartbeat_ms = 0;
         }

@@ -30,7 +30,8 @@ impl Peers {
         down.map(|sender| sender.address.clone()).collect()
     }
 
-    /// How a member's instances arrive. `incarnation`: that of its last response, if it responds.
+    /// Returns the state of replication from a member. `incarnation` is from its last probe
+    /// response, if any.
     pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         let Some(sender) =
             self.senders.values().find(|other| other.run.node == node && !other.is_departed)
@@ -87,7 +88,7 @@ impl Peers {
 
     /// Detects unresponsive nodes, and links that are down.
     pub(super) fn update_senders(&mut self, now_ms: u64) {
-        // The kernel of a frozen process keeps its connections open.
+        // Use a timeout, because the kernel keeps a frozen process's connections open.
         self.depart(|sender| !sender.is_responsive(now_ms));
         for sender in self.senders.values_mut() {
             let is_down = !sender.is_departed
@@ -129,7 +130,7 @@ impl Peers {
     pub(super) fn purge(&mut self, peer: Peer, scope: PurgeScope) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.sweeps += 1;
-        // No link may add to what is being dropped.
+        // Revoke the links first, so that they cannot add publications during the purge.
         let revokes = sender.is_dropped && sender.links_since_ms.is_some();
         let mut steps = Vec::new();
         for core in (0..self.map.cores).map(Core) {
@@ -139,7 +140,8 @@ impl Peers {
         self.start_job(JobKind::Purge { peer, scope, over_limit: 0, kept: 0 }, steps);
     }
 
-    /// All cores have purged a scope. `services` lose too much at once; `kept` publications remain.
+    /// Handles the end of a purge on all cores. `services` is the number over the sudden-loss
+    /// limit, and `kept` the number of remaining publications.
     pub(super) fn on_purged(
         &mut self,
         now_ms: u64,
@@ -159,7 +161,7 @@ impl Peers {
                 sender.is_dropped = false;
                 self.actions.push_back(PeerAction::Deferred { node, services });
             }
-            // Nothing is left but its number.
+            // No publications remain, so release the peer id.
             PurgeScope::WithinLossLimit | PurgeScope::PromptRedo if kept == 0 && services == 0 => {
                 self.purge(peer, PurgeScope::All);
             }

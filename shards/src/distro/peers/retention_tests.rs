@@ -1,4 +1,4 @@
-//! When the publications of a member expire, by the reason of its absence.
+//! Tests when a member's publications expire, depending on why it is absent.
 
 use super::*;
 use crate::distro::Digests;
@@ -111,7 +111,7 @@ impl Node {
         }
     }
 
-    /// A peer stops responding.
+    /// Makes a peer stop responding.
     fn lose(&mut self, node: u64) {
         self.live.retain(|run| run.node != node);
         let feed = self.peers.feeds[&node.to_string()].number;
@@ -161,7 +161,7 @@ fn expiry_waits_for_quorum_and_grace_period() {
 }
 
 #[test]
-fn a_start_without_a_quorum_waits_only_briefly() {
+fn startup_without_quorum_waits_only_for_the_take_over_timeout() {
     let mut node = Node::starting(&[]);
     node.run_for(TAKE_OVER_MS);
     assert_eq!(node.peers.take_over_status(TAKE_OVER_MS - 1), None);
@@ -169,7 +169,7 @@ fn a_start_without_a_quorum_waits_only_briefly() {
 }
 
 #[test]
-fn a_start_with_a_quorum_waits_for_the_relay_unless_the_peer_is_older() {
+fn startup_with_quorum_waits_for_relay_unless_peer_is_older() {
     let end = |is_relay| Some(RetainedEnd { is_complete: true, is_relay });
     let mut node = Node::starting(&[2]);
     node.run_for(2 * MISSING_MS);
@@ -210,7 +210,7 @@ fn nothing_expires_while_a_core_link_of_the_only_other_voter_is_down() {
 }
 
 #[test]
-fn links_that_were_just_announced_are_not_failing_yet() {
+fn newly_announced_links_count_as_syncing_until_timeout() {
     let mut node = Node::serving();
     node.link(&[0]);
     assert_eq!(node.peers.inbound(2, None), Inbound::Syncing);
@@ -219,11 +219,11 @@ fn links_that_were_just_announced_are_not_failing_yet() {
 }
 
 #[test]
-fn a_core_link_that_keeps_reconnecting_is_reported_until_it_stays_open() {
+fn flapping_core_link_is_reported_until_it_stays_open() {
     let mut node = Node::serving();
     node.link(&[0, 1]);
     for round in 1..=10 {
-        // Admitted, but no comparison succeeds on it.
+        // The link is admitted, but no comparison succeeds on it.
         node.link(&[1]);
         for _ in 0..20 {
             node.now_ms += TICK_MS;
@@ -237,7 +237,7 @@ fn a_core_link_that_keeps_reconnecting_is_reported_until_it_stays_open() {
 }
 
 #[test]
-fn a_core_link_that_keeps_reconnecting_delays_a_start_for_a_limited_time() {
+fn flapping_core_link_delays_startup_for_a_limited_time() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
     node.link(&[0, 1]);
@@ -249,7 +249,7 @@ fn a_core_link_that_keeps_reconnecting_delays_a_start_for_a_limited_time() {
 }
 
 #[test]
-fn a_start_waits_for_a_slow_core_link() {
+fn startup_waits_for_a_slow_core_link() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
     node.link(&[0, 1]);

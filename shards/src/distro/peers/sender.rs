@@ -11,43 +11,43 @@ use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
 #[derive(Debug)]
 pub struct Sender {
     pub run: Run,
-    /// Its listening address. Empty if its publications were only relayed by others.
+    /// The node's listening address; empty if its publications were only relayed by others.
     pub address: String,
-    /// The expiry of its publications, while it is departed.
+    /// The expiry schedule of the node's publications while it is departed.
     pub departure: Departure,
-    /// Sweeps of its publications that are in progress.
+    /// Number of purges of the node's publications in progress.
     pub sweeps: u32,
-    /// How long ago it had departed when a peer relayed its publications.
+    /// How long the node had already been departed when a peer relayed its publications.
     relayed_ms: u64,
-    /// The time of its last message; `since_ms` is the start of the uninterrupted contact.
+    /// Time of the node's last message. `since_ms` is the start of the current uninterrupted
+    /// contact.
     last_seen_ms: u64,
     pub since_ms: u64,
-    /// The connection of its latest message.
+    /// The connection on which the node's latest message arrived.
     connection: u64,
     /// For each slot, whether the digests of both nodes are equal.
     equal: Vec<bool>,
     /// All slots were equal at some time since `since_ms`.
     was_equal: bool,
-    /// It has sent the publications that it retains for departed nodes.
+    /// The node has sent the publications that it retains for departed nodes.
     pub has_introduced: bool,
-    /// Its report at the end of the retained publications; `None` if it is an older node.
+    /// The node's end marker of the retained publications; `None` if it runs an older release.
     pub retained_end: Option<RetainedEnd>,
-    /// Its connection has ended, it is idle for too long, or it is shutting down.
+    /// The node has disconnected, timed out, or is shutting down.
     pub is_departed: bool,
-    /// It has announced its shutdown, so it stays departed although its messages arrive.
+    /// The node has announced its shutdown, so it stays departed although its messages arrive.
     pub is_stopping: bool,
-    /// Its publications are being removed. Further messages are treated as those of a new sender.
+    /// The node's publications are being removed. Further messages count as from a new sender.
     pub is_dropped: bool,
-    /// When it announced core links.
+    /// Time at which the node announced core links.
     pub links_since_ms: Option<u64>,
-    /// Since when it has been connected without working links.
+    /// Start of the period in which the node has been connected without working links.
     pub links_down_ms: Option<u64>,
-    /// Its admitted links, with their connections. They do not overlap.
+    /// The node's admitted links as (connection, slots). The ranges do not overlap.
     links: Vec<(u64, SlotRange)>,
 }
 
 impl Sender {
-    /// A sender whose first message has just arrived.
     pub fn new(run: Run, address: String, now_ms: u64) -> Self {
         Self {
             run,
@@ -82,7 +82,7 @@ impl Sender {
     }
 
     pub fn on_message(&mut self, connection: u64, now_ms: u64) {
-        // Changes may have been lost.
+        // After a reconnect or departure, changes may have been lost.
         if connection != self.connection || self.is_departed && !self.is_stopping {
             self.equal.fill(false);
             (self.was_equal, self.since_ms) = (false, now_ms);
@@ -90,12 +90,12 @@ impl Sender {
         (self.connection, self.last_seen_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
 
-    /// Whether the connection is its latest one, or newer.
+    /// Returns true if `connection` is the sender's latest one, or newer.
     pub fn is_current(&self, connection: u64) -> bool {
         connection >= self.connection
     }
 
-    /// Whether its messages have arrived on another connection so far.
+    /// Returns true if `connection` differs from that of the sender's previous message.
     pub fn has_reconnected(&self, connection: u64) -> bool {
         connection != self.connection
     }
@@ -116,12 +116,12 @@ impl Sender {
         self.links.retain(|(other, _)| *other != connection);
     }
 
-    /// Returns whether it had links.
+    /// Removes all links. Returns true if there were any.
     pub fn clear_links(&mut self) -> bool {
         !std::mem::take(&mut self.links).is_empty()
     }
 
-    /// Whether the changes of some slots cannot arrive.
+    /// Returns true if the sender uses core links but they do not cover all slots.
     pub fn lacks_links(&self) -> bool {
         let covered = || self.links.iter().map(|(_, slots)| slots.count()).sum::<usize>();
         self.links_since_ms.is_some() && covered() < SLOTS as usize
@@ -139,17 +139,18 @@ impl Sender {
         self.since_ms += gap_ms;
     }
 
-    /// Whether it is still responsible for its HTTP clients.
+    /// Returns true if the node has neither timed out nor begun to stop, so it is still responsible
+    /// for its HTTP clients.
     pub fn is_responsive(&self, now_ms: u64) -> bool {
         now_ms < self.last_seen_ms + MEMBER_TIMEOUT_MS && !self.is_stopping
     }
 
-    /// Whether it is connected, and has sent what this node missed before or had time to.
+    /// Returns true if the node is connected and has either resynced or had enough time to.
     pub fn is_in_contact(&self, now_ms: u64) -> bool {
         !self.is_departed && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
     }
 
-    /// The time since its last message.
+    /// Time since the node's last message.
     pub fn elapsed_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
     }
@@ -172,7 +173,7 @@ impl Sender {
         self.was_equal = self.was_equal || self.is_synced();
     }
 
-    /// Whether all slots were equal to its latest digests.
+    /// Returns true if all slots matched the sender's latest digests.
     pub fn is_synced(&self) -> bool {
         !self.equal.contains(&false)
     }

@@ -16,29 +16,29 @@ use crate::key::{Core, Peer};
 use crate::limits::{DISTRO_EXPIRY_MS, MISSING_MS, TAKE_OVER_MS};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The publications of departed or unreachable nodes, on their way to a starting node.
+/// A transfer of the publications of departed or unreachable nodes to a starting node.
 #[derive(Debug)]
 pub struct Introduction {
     pub feed: u32,
     pub to: Run,
     /// The nodes whose publications are still to be sent.
     pub remaining: Vec<Peer>,
-    /// It is the response to a [`Control::RelayRequest`].
+    /// True if the transfer responds to a [`Control::RelayRequest`].
     pub is_relay: bool,
 }
 
 impl Peers {
-    /// Whether a starting node may serve now, and whether it has all instances. `waited_ms`: since
-    /// it began to send.
+    /// Returns `None` while a starting node must keep waiting, otherwise whether it has all
+    /// instances. `waited_ms` is the time since it began to send.
     pub fn take_over_status(&self, waited_ms: u64) -> Option<InstanceSync> {
         let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {
             let Some(sender) = self.connected_sender(address, feed) else { continue };
-            // Every reconnect restarts that time, so a link that keeps failing needs a cap.
+            // Every reconnect resets `since_ms`, so cap the total wait for a flapping link.
             let is_syncing = self.ticked_ms < sender.since_ms + TAKE_OVER_MS
                 && waited_ms < longest_ms + TAKE_OVER_MS;
-            // No peer relays the slots of a link that is down or slow.
+            // Wait for a link that is down or slow, because no peer relays its slots.
             let has_clients =
                 sender.links_since_ms.is_some() && feed.identity.is_some_and(|peer| peer.serves);
             let is_awaited = (sender.lacks_links() || has_clients) && waited_ms < longest_ms;
@@ -64,7 +64,7 @@ impl Peers {
         (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
     }
 
-    /// From now on this node serves, with these instances.
+    /// Marks startup as finished, and records whether all instances were received.
     pub fn serve(&mut self, instances: InstanceSync) {
         self.is_starting = false;
         self.is_complete = instances == InstanceSync::Complete;
@@ -107,7 +107,7 @@ impl Peers {
     /// Sends a starting node the publications of all nodes that it has no connection from.
     fn relay(&mut self, to: Peer, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
-        // Otherwise the request is repeated.
+        // Ignore the request until the initial transfer is done; the starting node repeats it.
         let Some(feed) = self.feeds.get(address).filter(|feed| feed.introduced == Some(*run))
         else {
             return;
@@ -186,8 +186,8 @@ impl Peers {
                         (sender.has_introduced, sender.retained_end) = (true, end);
                     }
                 }
-                // This node received them when it started, and their clients may have registered
-                // since.
+                // Ignore retained publications after startup: this node already has them, and their
+                // clients may have re-registered since.
                 Some(_) if !self.is_starting => {}
                 Some(Control::RetainedExpiry { run, expiry }) => {
                     self.departed_peer(now_ms, run, expiry);
@@ -213,8 +213,8 @@ impl Peers {
         others
     }
 
-    /// The number of a node that a peer reports as departed. `None` if this node is in contact with
-    /// it.
+    /// Returns the [`Peer`] id of a node that a peer reports as departed. `None` if this node is in
+    /// contact with it.
     fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {

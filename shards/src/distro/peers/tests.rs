@@ -29,7 +29,7 @@ fn message_on_older_connection_is_ignored() {
     assert!(!is_accepted(&mut peers, 1, 5), "nor that of one that was heard before");
 }
 
-/// Clients may have moved meanwhile, and the cores may not have noticed.
+/// Clients may have moved during the stall, and the cores may not have noticed it yet.
 #[test]
 fn stall_repeats_handshake_with_all_nodes() {
     let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
@@ -72,7 +72,7 @@ fn execute(peers: &mut Peers) -> (Vec<Request>, Vec<PeerAction>) {
 }
 
 #[test]
-fn links_open_only_after_the_control_connection_has_delivered_its_changes() {
+fn links_open_only_after_control_connection_is_drained() {
     let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
     peers.set_addresses(0, &["other".to_owned()]);
     let feed = peers.feeds["other"].number;
@@ -105,7 +105,7 @@ fn links_open_only_after_the_control_connection_has_delivered_its_changes() {
 }
 
 #[test]
-fn links_are_revoked_before_their_node_departs_and_admitted_after_it_returns() {
+fn links_are_revoked_before_departure_and_admitted_after_return() {
     let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
     let announce = |peers: &mut Peers, connection| {
         let from = Caller { run: OTHER, address: "other".to_owned(), connection };

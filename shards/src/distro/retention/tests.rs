@@ -13,9 +13,9 @@ fn conditions(visibility: Visibility) -> Conditions {
     Conditions { visibility, retention_ms: 180_000 }
 }
 
-/// The table in `docs/instance-availability.md`, in seconds.
+/// The expected values are those of the table in `docs/instance-availability.md`, in seconds.
 #[test]
-fn retention_by_cause_and_visibility() {
+fn retention_time_depends_on_cause_and_visibility() {
     let redirect = Cause::Redirect { grace_ms: 30_000 };
     let heartbeats = Cause::Heartbeats { timeout_ms: 15_000 };
     for (cause, is_slow_sdk, returning_ms, expected) in [
@@ -41,8 +41,8 @@ fn retention_by_cause_and_visibility() {
     }
 }
 
-/// The second of each sweep that drops connected clients, if `outstanding` gives the number of
-/// publications at a second.
+/// Returns the time in seconds and the scope of each sweep that drops connection-based clients.
+/// `outstanding` maps a time to the number of retained publications.
 fn sweeps(
     mut departure: Departure,
     visibility: Visibility,
@@ -67,7 +67,7 @@ fn sweeps(
 }
 
 #[test]
-fn a_departure_expires_in_stages() {
+fn departed_node_publications_expire_in_stages() {
     let few = |departure, visibility, guarded| sweeps(departure, visibility, guarded, |_| 1);
     let (within_limit, all) = ((15, PurgeScope::WithinLossLimit), (120, PurgeScope::All));
     assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [within_limit, all]);
@@ -82,7 +82,7 @@ fn a_departure_expires_in_stages() {
 }
 
 #[test]
-fn returning_clients_extend_a_departure() {
+fn returning_clients_extend_the_retention() {
     let first = |guarded, outstanding: fn(u32) -> u32| {
         sweeps(Departure::NODE, Visibility::Complete, guarded, outstanding)[guarded as usize]
     };

@@ -19,7 +19,7 @@ fn name(data_id: &str) -> ConfigName<'_> {
     ConfigName { data_id, group: "g", namespace: "n" }
 }
 
-/// An empty content deletes.
+/// Encodes a single publish, or a deletion if `content` is empty.
 fn single(data_id: &str, content: &str) -> Bytes {
     let (at_ms, limits, name) = (1, LIMITS, name(data_id));
     if content.is_empty() {
@@ -191,7 +191,7 @@ fn apply_log_is_conditional_bounded_and_persisted() {
 }
 
 #[test]
-fn a_batch_contains_only_writes_of_its_namespace() {
+fn batch_with_foreign_or_non_write_items_fails_to_decode() {
     for (namespace, command) in
         [("other", single("a", "1")), ("n", batch("", &[])), ("n", Command::CheckState.encode())]
     {

@@ -42,7 +42,7 @@ const EDIT: EditDraft<'static> = EditDraft {
 const ENCODED_HOST: &[u8] =
     b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x09{\"a\":\"b\"}";
 
-/// One change to unhealthy, for the registration of revision 300.
+/// One encoded health change: the registration of revision 300 becomes unhealthy.
 const HEALTH_CHANGES: &[u8] = b"\x01\x06public\x01G\x01s\x0810.0.0.1\x50\x00\xac\x02";
 
 /// One instance, at revision 7.

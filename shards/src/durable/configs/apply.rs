@@ -54,7 +54,7 @@ impl Configs {
         cx.done()
     }
 
-    /// Checks everything first, so that no write can fail.
+    /// Applies a batch atomically: all checks run first, so that no write can fail.
     pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, cx: &mut ApplyContext) -> CommandReply {
         let current = |name: ConfigName<'_>| Some(self.entries.get(name)?.formal.as_ref()?.md5);
         let counts = ConfigCounts {
@@ -91,7 +91,7 @@ impl Configs {
         cx.done()
     }
 
-    /// Checks that depend on the replicated state: CAS, the number of gray variants, capacity.
+    /// Runs the checks that depend on the replicated state: CAS, gray variant count and capacity.
     fn check_publish(
         &self,
         publish: &Publish<'_>,
@@ -202,7 +202,7 @@ impl Configs {
         self.put(Entry { key, formal, grays: grays.into() }, existed, notifies, cx);
     }
 
-    /// Removing a config that does not exist succeeds and changes nothing.
+    /// Removes a formal config or gray variant. Succeeds without a change if it does not exist.
     pub(super) fn remove(&mut self, remove: &Remove<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Some(current) = self.entries.get(remove.name).cloned() else { return cx.done() };
         let key = &current.key;
@@ -286,7 +286,8 @@ impl Configs {
         if limits.history_entries_max == Limits::NO_HISTORY
             && cx.cluster_version >= version::NO_HISTORY
         {
-            // The row of an insert takes its content from the next one, so there must be no gap.
+            // Drop the config's whole history: an insert row takes its content from the next row,
+            // so a gap is not allowed.
             return self.history.remove_all(key, &mut cx.records);
         }
         let number = cx.revision;
@@ -304,15 +305,16 @@ impl Configs {
         );
     }
 
-    /// `existed`: whether the formal config existed before.
+    /// Stores a config and marks it as changed. `existed` is true if the formal config existed
+    /// before.
     pub fn put(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
         self.touched.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
         self.store(entry, cx);
     }
 }
 
-/// The new data of the config. Its modification time never decreases, even if the proposers' clocks
-/// differ.
+/// Builds the new variant of a config. Its modification time never decreases, even if the
+/// proposers' clocks differ.
 fn draft<'a>(publish: &Publish<'a>, old: Option<&Variant>, revision: u64) -> VariantDraft<'a> {
     VariantDraft {
         content: publish.content,

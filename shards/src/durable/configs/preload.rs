@@ -38,7 +38,8 @@ impl Configs {
         self.preload.pass = match self.preload.pass {
             None => {
                 let budget = tables.budget();
-                // Below this, the old state and the largest new one fit into the buffer limit.
+                // Preload only above half of the state limit; below it, the old state and the
+                // largest possible new one fit in memory together.
                 (budget.used() > budget.state_limit() / 2).then_some(Pass::Shrink)
             }
             Some(Pass::Shrink) => {

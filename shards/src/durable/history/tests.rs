@@ -7,7 +7,7 @@ fn key(number: u8) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id: &data_id, group: "g", namespace: "public" })
 }
 
-/// The same logic with a plain list.
+/// Reference model of `History` on a plain list.
 #[derive(Default)]
 struct Model(Vec<(u64, u64, u32, u8)>);
 
@@ -117,7 +117,7 @@ proptest! {
     }
 }
 
-/// One config is written again and again while another keeps its row: the queue must be compacted.
+/// One config is rewritten repeatedly while another keeps its old row, which forces compaction.
 #[test]
 fn repeated_writes_keep_index_bounded() {
     let mut history = History::default();

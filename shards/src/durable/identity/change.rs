@@ -5,16 +5,17 @@ use crate::auth::identities::{PermissionAction, Secret};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::naming::check::{is_blank, is_longer};
 
-/// UTF-16 units of a user's or role's name: the size of Nacos' column.
+/// Maximum length of a user or role name in UTF-16 units: the size of Nacos' column.
 pub const NAME_UNITS_MAX: usize = 50;
 
-/// UTF-16 units of a permission's resource: the larger of Nacos' columns.
+/// Maximum length of a permission's resource in UTF-16 units: the larger of Nacos' column sizes.
 pub const RESOURCE_UNITS_MAX: usize = 512;
 
-/// Bytes of a password. bcrypt ignores the rest, so longer ones are rejected.
+/// Maximum password length. Longer ones are rejected, because bcrypt would ignore the rest.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
-/// One change. [`IdentityChange::check`] must succeed before it is proposed.
+/// A change of users, roles or permissions. [`IdentityChange::check`] must succeed before it is
+/// proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdentityChange<'a> {
     /// Creates the first administrator, unless there is one.

@@ -229,5 +229,5 @@ fn check_rejects_invalid_names_and_resources() {
     }
 }
 
-/// One more than allowed in a name.
+/// A name length that exceeds the limit by one.
 const NAME_UNITS: usize = change::NAME_UNITS_MAX + 1;

@@ -1,5 +1,5 @@
-//! Checks what each kind declares against its examples. `tests/crash/kinds.rs` takes the same
-//! examples through the Raft group.
+//! Checks each resource kind's declarations against its examples. `tests/crash/kinds.rs` runs the
+//! same examples through the Raft group.
 
 use super::*;
 use crate::durable::Record;
@@ -41,7 +41,7 @@ fn each_table_and_each_opcode_belongs_to_one_kind() {
 }
 
 #[test]
-fn the_examples_cover_what_a_kind_declares() {
+fn examples_cover_every_declared_opcode_and_table() {
     for kind in ALL {
         let (name, examples) = (kind.name, (kind.examples)());
         let commands: Vec<_> = examples.iter().map(|it| Command::decode(it).unwrap()).collect();
@@ -57,7 +57,7 @@ fn the_examples_cover_what_a_kind_declares() {
     }
 }
 
-/// A member of version 1 would halt on anything else.
+/// A member of cluster version 1 would halt on any other opcode.
 #[test]
 fn only_the_released_opcodes_are_proposed_at_the_initial_version() {
     let examples = ALL.iter().flat_map(|kind| (kind.examples)());
@@ -96,7 +96,7 @@ fn with_a_database_each_kind_is_published_by_one_state_only() {
             Arc::default(),
             if kind.in_database { StateScope::Log } else { StateScope::Database },
         );
-        // It has no working copies of its own, so its dump shows only the shared tables.
+        // This state has empty working copies, so its dump shows only the shared tables.
         let reader = ReplicatedState::new(state.tables().clone());
         let empty = dump(&reader, kind);
         apply_examples(&mut state, kind);

@@ -14,14 +14,15 @@ pub struct LockChange<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockOperation<'a> {
     Acquire(Acquire<'a>),
-    /// Restarts the lease and moves the lock to this session. `token`: 0, or that of the grant.
+    /// Restarts the lease and moves the lock to this session. `token` must be the grant's fencing
+    /// token, or 0 to skip that check.
     Renew {
         target: LockTarget<'a>,
         token: u64,
         lease_ms: u32,
         session: Session,
     },
-    /// `token`: 0, or that of the grant.
+    /// Releases the lock. `token` must be the grant's fencing token, or 0 to skip that check.
     Release {
         target: LockTarget<'a>,
         token: u64,
@@ -63,9 +64,9 @@ pub struct Acquire<'a> {
     pub is_retry: bool,
     /// Part of the proposer's cluster id, which changes with a restore.
     pub cluster: u64,
-    /// The limit of holders and waiters of all locks.
+    /// Maximum holders and waiters across all locks.
     pub claims_max: u32,
-    /// The limit of waiters of this lock.
+    /// Maximum waiters of this lock.
     pub waiters_max: u32,
 }
 
@@ -77,17 +78,17 @@ pub enum LockOutcome {
         hold_count: u32,
         lease_ms: u32,
     },
-    /// The owner waits behind this many others.
+    /// The owner is queued behind `position` other waiters.
     Queued {
         position: u32,
     },
     /// The lock is not available, and the owner was not queued.
     Busy,
-    /// The lock is free if `hold_count` is 0.
+    /// The owner released one acquisition. The lock is free if `hold_count` is 0.
     Released {
         hold_count: u32,
     },
-    /// The command removed claims other than by a release.
+    /// Claims were removed by a cancellation, session end or expiry.
     Removed,
     /// The claim that the command refers to does not exist.
     NotFound,
@@ -154,7 +155,7 @@ impl<'a> LockChange<'a> {
         Ok(Self { at_ms, operation })
     }
 
-    /// Whether it may add a claim.
+    /// Returns true if the command may add a claim.
     pub fn may_grow(&self) -> bool {
         matches!(self.operation, LockOperation::Acquire(acquire) if !acquire.is_refresh())
     }
@@ -177,8 +178,9 @@ impl<'a> LockTarget<'a> {
 }
 
 impl<'a> Acquire<'a> {
-    /// Records that `cluster` has taken over restored locks, and changes nothing else: it refreshes
-    /// a claim that cannot exist, because no lock has an empty name. Every release applies it.
+    /// Builds a command that only records that `cluster` has taken over restored locks. It
+    /// refreshes a claim that cannot exist (no lock has an empty name), so every release can apply
+    /// it.
     pub const fn adoption(cluster: u64) -> Self {
         Self {
             target: LockTarget { lock_type: LockType::Mutex, name: "", owner: "" },
@@ -194,7 +196,7 @@ impl<'a> Acquire<'a> {
         }
     }
 
-    /// Whether it only keeps an existing claim alive.
+    /// Returns true if this acquisition only keeps an existing claim alive.
     pub(super) fn is_refresh(&self) -> bool {
         self.api == Api::Typed && self.is_retry
     }

@@ -61,14 +61,14 @@ impl Api {
 /// A Nacos connection, or a waiting call of the typed API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Session {
-    /// Chosen at random by each server process.
+    /// Random id of the server process.
     pub process: u64,
-    /// Unique in that process.
+    /// Session id, unique within that process.
     pub id: u64,
 }
 
 impl Session {
-    /// For claims that no disconnect or cancellation may end.
+    /// Placeholder session for claims that no disconnect or cancellation may end.
     pub const NONE: Self = Self { process: 0, id: 0 };
 
     pub(super) fn write(self, writer: &mut Writer) {
@@ -89,7 +89,7 @@ pub struct Claim {
     pub address: Box<str>,
     pub api: Api,
     pub session: Session,
-    /// A holder's fencing token. Waiters are ordered by it.
+    /// The fencing token of a holder, or the queue order of a waiter.
     pub number: u64,
     /// Acquisitions that were not released yet; 0 for a waiter.
     pub hold_count: u32,

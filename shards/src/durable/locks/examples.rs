@@ -13,7 +13,7 @@ pub const fn session(id: u64) -> Session {
     Session { process: 7, id }
 }
 
-/// Waits for the lock of [`target`].
+/// Builds an acquisition that queues for the lock of [`target`].
 pub const fn acquire(owner: &str, api: Api, id: u64) -> Acquire<'_> {
     Acquire {
         target: target(owner),

@@ -146,7 +146,7 @@ fn a_duplicate_acquisition_returns_the_same_grant() {
 }
 
 #[test]
-fn an_adoption_changes_only_the_cluster() {
+fn adopting_restored_locks_changes_only_the_cluster_id() {
     let mut locks = Fixture::new();
     locks.acquire(acquire("a", Api::Typed, 1));
     let (header, holder) = (locks.state.locks().header(), locks.holder().cloned());
@@ -157,7 +157,7 @@ fn an_adoption_changes_only_the_cluster() {
 }
 
 #[test]
-fn limits_reject_only_new_claims() {
+fn lock_limits_reject_only_new_claims() {
     let mut locks = Fixture::new();
     let limited =
         |owner| Acquire { claims_max: 3, waiters_max: 1, ..acquire(owner, Api::Typed, 1) };
@@ -171,7 +171,7 @@ fn limits_reject_only_new_claims() {
 }
 
 #[test]
-fn tokens_follow_the_clock_forwards_but_not_backwards() {
+fn fencing_tokens_increase_even_if_the_clock_goes_back() {
     let mut locks = Fixture::new();
     let tokens = [2_000, 1_000, u64::MAX, 3_000].map(|at_ms| {
         let operation = LockOperation::Acquire(acquire("a", Api::Nacos, 1));

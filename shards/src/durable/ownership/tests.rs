@@ -1,4 +1,4 @@
-//! The store's treatment of the AI registry's configs.
+//! Tests how the store handles the AI registry's configs.
 
 use super::*;
 use crate::auth::identities::{PermissionAction, Secret};
@@ -88,7 +88,7 @@ fn record(scope: &str) -> Value {
 }
 
 #[test]
-fn an_internal_config_is_in_no_ordinary_table_and_notifies_no_listener() {
+fn internal_config_is_hidden_from_lookups_and_listeners() {
     let mut store = Store::new();
     assert_eq!((store.put(RECORD, "{}", 9), store.put(MIRROR, "{}", 9)), (0, 1));
     let (tables, key) = (store.state.tables(), key(RECORD));
@@ -98,7 +98,7 @@ fn an_internal_config_is_in_no_ordinary_table_and_notifies_no_listener() {
 }
 
 #[test]
-fn history_is_omitted_only_once_every_member_omits_it() {
+fn history_is_omitted_only_from_the_required_cluster_version() {
     let mut store = Store::new();
     let mut rows_after = |version, content, entries_max| {
         store.apply(&Command::RaiseVersion { version }.encode());

@@ -172,7 +172,6 @@ fn read_explicit(revision: u64, value: &mut Reader<'_>) -> Result<ExplicitSettin
     Ok(ExplicitSettings { revision, ephemeral, settings, clusters: clusters.into() })
 }
 
-/// The stored form of a cluster.
 pub fn to_cluster(draft: &ClusterDraft<'_>) -> Cluster {
     Cluster {
         name: draft.name.into(),

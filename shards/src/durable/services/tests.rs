@@ -242,7 +242,7 @@ fn edit_modes_combine_with_existing_override() {
 }
 
 #[test]
-fn exceeding_limits_is_rejected() {
+fn instances_services_and_overrides_over_the_limit_are_rejected() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1", true);
     fixture.state.kinds.services.instances = INSTANCES_MAX;
@@ -283,7 +283,7 @@ fn reopened_store_has_the_same_state() {
     assert!(fixture.state.load(Record { table, key, value }).is_err());
 }
 
-/// One step of a random history.
+/// One step of a random command sequence.
 #[derive(Debug, Clone)]
 enum Step {
     Register(u8, bool),

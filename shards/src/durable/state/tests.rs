@@ -272,7 +272,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     );
     assert_eq!(fixture.content("a"), None);
     assert_eq!(fixture.tagged("a", "y").as_deref(), Some("gy2"));
-    // By the tag, by the variant's name, and once more. Each succeeds.
+    // Remove by tag, by variant name, and a variant that is already gone. Each succeeds.
     for gray in ["y", "tag_x", "x"] {
         assert!(matches!(fixture.remove("a", gray), CommandReply::Done { .. }));
     }
@@ -336,7 +336,7 @@ fn history_is_bounded_by_number_bytes_and_age() {
     assert_eq!(fixture.state.history().len(), 2);
 }
 
-/// `config.md` 12, with the order of its checks.
+/// The checks run in the order given in `config.md` 12.
 #[test]
 fn capacity_is_enforced_when_quotas_are_set() {
     let mut fixture = Fixture::new();
@@ -628,6 +628,6 @@ fn a_comment_counts_against_the_size_of_the_history() {
         state.apply(1, &Command::Publish(publish).encode(), &mut Vec::new());
         state.history().bytes()
     };
-    // The text and one byte for its length.
+    // The comment adds its three bytes plus one for its length.
     assert_eq!(history_bytes("why"), history_bytes("") + 4);
 }

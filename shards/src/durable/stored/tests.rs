@@ -76,7 +76,7 @@ fn update_records_replaced_content_in_history() {
 }
 
 #[test]
-fn rejections_match_the_log_and_leave_no_state() {
+fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
     let mut scratch = ScratchState::default();
     let old = Md5::digest("zero").hex();
     let cas = std::str::from_utf8(&old).unwrap();
@@ -170,7 +170,7 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
 }
 
 #[test]
-fn the_signing_key_comes_from_the_log() {
+fn database_state_copies_the_signing_key_from_the_raft_log() {
     let tables = Arc::<Tables>::default();
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
     let offer = Command::Identity(IdentityChange::OfferKey { key: b"k" });

@@ -1,5 +1,5 @@
-//! Writes and long polls of the HTTP API (`http-api.md` 2, 5, 6), with the same rules as gRPC; and the
-//! listeners of this core.
+//! Config writes, long polls and listener queries of the HTTP API (`http-api.md` 2, 5, 6). The
+//! rules are the same as for gRPC.
 
 use crate::config::md5::md5_string;
 use crate::durable::admission;

@@ -1,4 +1,4 @@
-//! Shared by the config module's requests: client labels, and proposals to the Raft core.
+//! Helpers for config requests: client labels, and proposals to the Raft core.
 
 use crate::config::gray::{ConnectionLabels, Labels};
 use crate::durable::answer::{CommandReply, CommitError};

@@ -32,13 +32,13 @@ struct HeldPoll {
     client_ip: Box<str>,
     tag: Option<Box<str>>,
     ticket: u32,
-    /// Head of its list of [`PollLink`]s.
+    /// Head of the poll's list of [`PollLink`]s.
     first: u32,
-    /// When the hold time ends; wraps.
+    /// End of the hold time, in ms. Wraps around.
     deadline: u32,
-    /// Tick of its valid entry in the timer wheel.
+    /// Tick of the poll's current entry in the timer wheel.
     timer: Tick,
-    /// It is held only for a verification round.
+    /// True if the poll is held only until a verification round ends.
     is_urgent: bool,
 }
 
@@ -59,9 +59,9 @@ struct PollLink {
     /// The next link of the same poll.
     next: u32,
     with_tenant: bool,
-    /// The copy may be newer than the tables, so no change is reported.
+    /// True if the client's copy may be newer than the tables, so no change is reported.
     is_unverified: bool,
-    /// The copy was the one in the tables when the poll arrived.
+    /// True if the client's copy matched the tables when the poll arrived.
     was_current: bool,
 }
 
@@ -73,9 +73,9 @@ const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a 
 struct PolledConfig {
     key: ConfigKey,
     links: Vec<u32>,
-    /// Whether it is queued in [`Polls::fanning`] to have its polls checked.
+    /// True while the config is queued in [`Polls::fanning`] to have its polls checked.
     fanning: bool,
-    /// It changed during the current round, so another round follows.
+    /// True if the config changed during the current fan-out round, so another round follows.
     again: bool,
     /// Links below this index have not been checked in this round.
     cursor: u32,
@@ -215,7 +215,7 @@ impl Polls {
         }
     }
 
-    /// A config changed; the tables already contain the new state.
+    /// Schedules a check of the polls of a changed config. The tables already have the new state.
     pub(crate) fn config_changed(&mut self, key: &ConfigKey) {
         let Some(config) = self.config(key) else { return };
         let polled = &mut self.configs[config];
@@ -246,7 +246,7 @@ impl Polls {
         self.receipts.read(tables, key, run_time_ms, held)
     }
 
-    /// Client addresses of the polls that wait for a config, with the clients' MD5.
+    /// Calls `visit` with the client address and MD5 of each poll that waits for the config.
     pub(crate) fn waiting_for(&self, key: &ConfigKey, mut visit: impl FnMut(&str, String)) {
         let Some(config) = self.config(key) else { return };
         for link in &self.configs[config].links {
@@ -255,7 +255,7 @@ impl Polls {
         }
     }
 
-    /// Configs that polls of a client address wait for, with the client's MD5.
+    /// Calls `visit` with each config that `client_ip` is polling, and the client's MD5.
     pub(crate) fn polled_by(&self, client_ip: &str, mut visit: impl FnMut(&ConfigKey, String)) {
         for (_, held) in self.held.iter().filter(|(_, held)| *held.client_ip == *client_ip) {
             let mut next = held.first;

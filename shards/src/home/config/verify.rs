@@ -16,8 +16,8 @@ use crate::message::waiter::Waiter;
 use nacre_proto::config::ListenContext;
 use std::collections::{BTreeSet, VecDeque};
 
-/// A record with unverified copies. It may have been removed or reused since, which is harmless:
-/// the record itself says what is unverified, and a reused one is queued again.
+/// A listener, poll or watch with unverified copies. A stale index is harmless: the record itself
+/// stores which copies are unverified, and a reused record is queued again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Unverified {
     Listener(u32),
@@ -41,11 +41,11 @@ struct DeferredResponse {
 /// The verification rounds of one core, and the records and responses that wait for them.
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
-    /// Arrived after the latest round began.
+    /// Records queued after the latest round began.
     next: BTreeSet<Unverified>,
-    /// Covered by the latest round.
+    /// Records that the latest round covers.
     covered: BTreeSet<Unverified>,
-    /// Covered by a confirmed round, and not released yet.
+    /// Records that a confirmed round covered, and that have not been released yet.
     verified: BTreeSet<Unverified>,
     /// The configs of the records in `next`, and of those in `covered`. A set that exceeds
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.

@@ -14,7 +14,7 @@ use crate::message::waiter::Waiter;
 use crate::naming::fuzzy::{Pattern, Watch};
 use std::collections::{BTreeSet, VecDeque};
 
-/// Scans of the config tables in progress. Each processes a slice in its turn.
+/// Scans of the config tables in progress. They advance round-robin, one slice at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Scans {
     queue: VecDeque<Scan>,
@@ -36,11 +36,11 @@ pub struct Scan {
     waiter: Waiter,
     watch: Box<Watch>,
     pattern: Pattern,
-    /// The client restarts its synchronisation, so its list of known names is ignored: it received
-    /// the response to an earlier watch request in between.
+    /// True if the client restarted its synchronisation on the response to an earlier watch
+    /// request. Its list of known names is then ignored.
     is_resync: bool,
     next_slot: u32,
-    /// The matches; at most one more than may be sent.
+    /// The matching configs. The scan stops once they exceed the limit.
     matches: BTreeSet<ConfigKey>,
 }
 

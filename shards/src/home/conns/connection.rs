@@ -15,17 +15,17 @@ use std::num::NonZeroU64;
 pub enum Stage {
     /// The transport is connected. Only ServerCheck is served.
     Accepted,
-    /// It has used a service that needs no setup, such as gRPC's health service. It may stay open
-    /// without one.
+    /// The client has used a service that needs no setup, such as gRPC's health service. The
+    /// connection may stay open without one.
     WithoutSetup,
     /// ConnectionSetup was accepted.
     Registered,
-    /// The server has closed it, but the transport has not reported its end yet. Calls are
-    /// rejected.
+    /// The server has closed the connection, but the transport has not reported its end yet. Calls
+    /// are rejected.
     Closing,
 }
 
-/// Which response is expected from a registered connection.
+/// The response that the server expects from a registered connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpectedResponse {
     Nothing,
@@ -40,43 +40,44 @@ pub enum ExpectedResponse {
 /// One connection. Kept small, because a node may have a million of them.
 #[derive(Debug)]
 pub struct Connection {
-    /// The millisecond part of its connection id, unique in the process.
+    /// The millisecond part of the connection id, unique in the process.
     pub id_ms: u64,
-    /// Time of the last activity (`grpc-protocol.md` 8); before the setup, when it was accepted.
+    /// Time of the last activity (`grpc-protocol.md` 8), or the accept time before the setup.
     pub last_active_ms: u64,
     /// Number of requests sent to the client on its stream.
     pub requests: u64,
-    /// An IPv4 address is stored as a mapped one.
+    /// The peer's address. IPv4 is stored as IPv4-mapped IPv6.
     peer_ip: Ipv6Addr,
-    /// Data that few connections have.
+    /// Publications, listeners and watches; allocated on first use.
     pub links: Option<Box<Links>>,
-    /// `clientIp` of its setup, if it differs from the peer's address.
+    /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
     /// Deadline of the response in [`Connection::waiting`]. Wraps around.
     pub waiting_until: u32,
-    /// Low bits of the number of the request that needs this response. Wraps around.
+    /// Low bits of the number of the request whose response is expected.
     pub waiting_number: u32,
-    /// When the client stopped reading. Wraps around. Only valid while [`Connection::congested`].
+    /// The time at which the client stopped reading. Wraps around. Only valid while
+    /// [`Connection::congested`].
     pub congested_since: u32,
     pub generation: u32,
-    /// Its interned setup; [`END`] before the setup.
+    /// Index of the interned setup; [`END`] before the setup.
     pub profile: u32,
-    /// The interned user of its subscriptions; [`END`] if authentication is off.
+    /// Index of the interned user; [`END`] if authentication is off.
     pub user: u32,
-    /// Services it subscribes to.
+    /// The connection's service subscriptions.
     pub subscriptions: SubscriptionList,
-    /// Tick of its valid entry in the timer wheel.
+    /// Tick of the connection's current entry in the timer wheel.
     pub timer: Tick,
     peer_port: u16,
     pub stage: Stage,
     pub waiting: ExpectedResponse,
     /// The client's unread output exceeds the limit, so nothing is pushed.
     pub congested: bool,
-    /// Whether its `module` label makes it a naming client.
+    /// True if the `module` label identifies a naming client.
     pub naming: bool,
     /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
     pub is_rejected: bool,
-    /// The workarounds that its SDK needs.
+    /// Workarounds for the client's SDK.
     pub quirks: Quirks,
 }
 
@@ -86,22 +87,22 @@ const _: () =
 /// The data of connections that publish, listen or watch.
 #[derive(Debug, Default)]
 pub struct Links {
-    /// Services it publishes, as of the last request sent.
+    /// The published services, as of the last request sent to their owners.
     pub published: PublishedServices,
-    /// Its fuzzy watches of services, with their waiting messages.
+    /// Fuzzy watches of services, with their pending messages.
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
-    /// Configs it listens to.
+    /// The connection's config listeners.
     pub listeners: SubscriptionList,
-    /// The `Vipserver-Tag` of its latest listen request.
+    /// The `Vipserver-Tag` of the latest listen request.
     pub listen_tag: Option<Box<str>>,
-    /// Its fuzzy watches of configs, with their waiting messages.
+    /// Fuzzy watches of configs, with their pending messages.
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,
-    /// Set if it may use locks. Lower fencing tokens were granted before its setup.
+    /// Set for lock clients only. Lower fencing tokens were granted before this connection's setup.
     pub first_lock_token: Option<NonZeroU64>,
 }
 
 impl Connection {
-    /// Whether it was asked to reconnect to another server.
+    /// Returns true if the client was sent a request to reconnect to another server.
     pub fn is_redirected(&self) -> bool {
         matches!(self.waiting, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
@@ -173,7 +174,7 @@ impl Connection {
 /// The subscriptions of one connection to topics of one module.
 #[derive(Debug, Clone, Copy)]
 pub struct SubscriptionList {
-    /// [`END`] for none.
+    /// Index of the first subscription; [`END`] if there is none.
     pub first: u32,
     pub count: u32,
 }
@@ -190,7 +191,7 @@ mod tests {
     use crate::key::{Core, Home};
 
     #[test]
-    fn ids_have_nacos_form() {
+    fn connection_id_matches_nacos_format() {
         let key = ConnKey { home: Home(Core(0)), slot: 0, generation: 1 };
         for (peer, id) in [
             ("10.0.0.7:51514", "1718000000000_10.0.0.7_51514"),

@@ -1,8 +1,8 @@
 //! Detection of dead clients (`grpc-protocol.md` 8), and their redirect when the server stops.
 //!
-//! All times are running time of the process: a gap in which it did not run moves every deadline
-//! (`architecture.md`, "The contract between home and owner", 6). Activity only stores a time;
-//! timer entries check it.
+//! All times are running time of the process, so a process stall extends every deadline
+//! (`architecture.md`, "The contract between home and owner"). Activity only stores a timestamp,
+//! which is checked when the timer fires.
 
 use crate::home::conns::connection::{Connection, ExpectedResponse, Stage};
 use crate::home::conns::table::ConnectionTable;
@@ -26,7 +26,7 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 const ROUND_MS: u64 = 256;
 
 impl Connection {
-    /// Whether its client would lose instances or locks by closing a connection needlessly.
+    /// Returns true if closing the connection would cost the client its instances or locks.
     fn loses_state_on_close(&self) -> bool {
         self.naming || self.links.as_ref().is_some_and(|links| links.first_lock_token.is_some())
     }
@@ -96,7 +96,7 @@ impl Connections {
         }
     }
 
-    /// A timer entry of a connection expired.
+    /// Handles a connection's timer: acts on a passed deadline, or rearms the timer.
     pub(crate) fn connection_due(
         &mut self,
         env: &mut Env,
@@ -155,8 +155,8 @@ impl Connections {
         Err(Close(conn, reason))
     }
 
-    /// Sends a detection request to an idle client. A congested connection gets none, but the same
-    /// time to show activity.
+    /// Sends a detection request to an idle client. A congested client is sent nothing, but gets
+    /// the same deadline to show activity.
     fn send_detection(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
@@ -189,8 +189,9 @@ impl Connections {
         match connection.waiting {
             ExpectedResponse::Nothing => return Ok(false),
             ExpectedResponse::OptionalReset => {}
-            // The Java SDK acknowledges before it reconnects, and takes a close in between for a
-            // failure. It then reconnects twice, and drops what it has registered on the way.
+            // The Java SDK acknowledges before it reconnects, and treats a close in between as a
+            // failure. It then reconnects twice, and loses what it registered after the first
+            // reconnect.
             ExpectedResponse::Reset
                 if env.settings.has_peers
                     && connection.loses_state_on_close()
@@ -207,7 +208,7 @@ impl Connections {
         Ok(true)
     }
 
-    /// The connection became congested, or is no longer congested. Returns true if pushes resume.
+    /// Records whether the connection is congested. Returns true if pushes should resume.
     pub(crate) fn set_congested(
         &mut self,
         env: &mut Env,
@@ -271,7 +272,8 @@ impl Connections {
         }
     }
 
-    /// The client's instances are retained only if it leaves, because it may have no other node.
+    /// Sends a redirect that the client may ignore, since it may know no other node. Its instances
+    /// are retained only if it disconnects.
     fn send_optional_reset(
         &mut self,
         env: &mut Env,

@@ -22,8 +22,8 @@ pub struct PublishedServices {
 #[derive(Debug)]
 struct IndexEntry {
     position: u32,
-    /// The [`request_id`] of the latest request. Keeping its key instead would free a cold
-    /// allocation in every registration of a gateway.
+    /// The [`request_id`] of the latest request. Storing the request's key instead would free a
+    /// cache-cold allocation on each of a gateway's registrations.
     latest: usize,
 }
 

@@ -42,7 +42,7 @@ impl Connections {
         self.arm_connection(env, conn.slot, turn.run_time_ms);
     }
 
-    /// The client uses a service that needs no setup: the connection may stay open without one.
+    /// Lets the connection stay open without a setup, because it uses a service that needs none.
     pub(crate) fn without_setup(&mut self, conn: ConnKey) {
         let accepted = |connection: &&mut Connection| connection.stage == Stage::Accepted;
         if let Some(connection) = self.table.get_mut(conn).filter(accepted) {

@@ -13,7 +13,7 @@ use crate::limits::{STORM_AFTER_START_MS, STORM_WINDOW_MS, STORM_WINDOWS};
 /// Connection setups on one core, counted in windows of time.
 #[derive(Debug)]
 pub(crate) struct SetupRate {
-    /// Setups that make a window count as busy; 0 for a storm that never ends (for tests).
+    /// Minimum setups for a window to count as busy. Tests use 0 for a permanent storm.
     arrivals_min: u64,
     /// Time after which new connections are no longer counted as reconnects.
     ends_ms: u64,
@@ -28,7 +28,7 @@ impl SetupRate {
         Self { arrivals_min, ends_ms: 0, window_start_ms: 0, setups: 0, windows: 0 }
     }
 
-    /// The node starts to serve clients.
+    /// Starts the period after startup in which a storm can be detected.
     pub fn node_started(&mut self, now_ms: u64) {
         self.ends_ms = now_ms + STORM_AFTER_START_MS;
     }
@@ -38,15 +38,15 @@ impl SetupRate {
         self.setups += 1;
     }
 
-    /// Whether a storm is in progress, so that changes are delayed.
+    /// Returns true if a storm is in progress, so that changes are delayed.
     pub fn is_exceeded(&mut self, now_ms: u64) -> bool {
         self.close_window(now_ms);
         let is_storm = now_ms < self.ends_ms && self.windows >= STORM_WINDOWS;
         is_storm || self.arrivals_min == 0
     }
 
-    /// Ends the current window if its time is over. Every setup does this as well, so if a window
-    /// was open for twice its length, it had no setups for a whole window: the storm has ended.
+    /// Ends the current window if it has expired. Every setup calls this, so a window that stayed
+    /// open for twice its length implies a whole window without setups, which ends the storm.
     fn close_window(&mut self, now_ms: u64) {
         let elapsed_ms = now_ms.saturating_sub(self.window_start_ms);
         if elapsed_ms < STORM_WINDOW_MS {

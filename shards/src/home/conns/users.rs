@@ -1,4 +1,4 @@
-//! Permissions of subscriptions: a client gets changes pushed only while its user may read them.
+//! Permissions of subscriptions: changes are pushed to a client only while its user may read them.
 //!
 //! Subscriptions, listeners and fuzzy watches outlive the request that created them. So each
 //! connection stores the user of these requests, and the current permissions are checked before

@@ -17,17 +17,17 @@ use std::num::NonZeroU64;
 pub struct FuzzyTiming {
     /// Names in one batch of a synchronisation.
     pub batch: usize,
-    /// From the watch request to the first batch, ms.
+    /// Delay between the watch request and the first batch.
     pub first_ms: u64,
-    /// From the ack of the last batch to the final message, ms.
+    /// Delay between the ack of the last batch and the final message.
     pub finish_ms: u64,
     /// `totalBatch` and `currentBatch` of the final message.
     pub finish_batches: usize,
-    /// Ack timeout, ms.
+    /// Ack timeout.
     pub timeout_ms: u64,
-    /// From a negative ack to the retry, ms.
+    /// Delay between a negative ack and the retry.
     pub repeat_ms: u64,
-    /// The n-th retry is sent n times this after the failure, ms; 0 for no delay.
+    /// Linear backoff: the n-th retry is delayed by n times this value; 0 for no delay.
     pub step_ms: u64,
     /// Number of retries of one message before the connection is closed; `None`: unlimited.
     pub tries_max: Option<u8>,
@@ -38,13 +38,14 @@ pub struct FuzzyTiming {
 pub struct ConnWatches<N> {
     pub(super) watches: Vec<PatternWatch>,
     pub(super) deliveries: Vec<Delivery<N>>,
-    /// Names that the client has and this node lacks, until a verification round.
+    /// Names that the client has and this node lacks. Their deletion is withheld until a
+    /// verification round succeeds.
     unverified: Vec<N>,
-    /// Names that could be private, and that the client was allowed to see. A deleted name has no
-    /// scope any more, so only the deletions of these are sent.
+    /// Possibly private names that the client was allowed to see. Permissions cannot be checked for
+    /// a deleted name, so only deletions of these names are sent.
     pub(crate) disclosed: BTreeSet<N>,
     pub(super) timer: Tick,
-    /// It is in the queue of [`Patterns`](crate::home::fuzzy::patterns::Patterns).
+    /// True while the connection is queued in [`Patterns`](crate::home::fuzzy::patterns::Patterns).
     pub(super) queued: bool,
 }
 
@@ -58,7 +59,7 @@ impl<N> Default for ConnWatches<N> {
 #[derive(Debug)]
 pub(super) struct PatternWatch {
     pub pattern: Box<str>,
-    /// Added and removed names are sent. False until the response to the watch request.
+    /// True once the watch request has its response. Only then are added and removed names sent.
     pub active: bool,
 }
 
@@ -66,9 +67,9 @@ pub(super) struct PatternWatch {
 #[derive(Debug)]
 pub(super) struct Delivery<N> {
     pub payload: Payload<N>,
-    /// When to send it. If it was sent: when it counts as failed.
+    /// The time to send the message or, once sent, its ack deadline.
     pub due_ms: u64,
-    /// Number of the request it was sent as; `None` if it is not in flight.
+    /// The request number of the message in flight; `None` if it is not in flight.
     pub number: Option<NonZeroU64>,
     /// Number of failures.
     pub tries: u8,

@@ -33,8 +33,8 @@ struct WatchedPattern {
 #[derive(Debug)]
 struct NameFanOut {
     change: NameChange,
-    /// The remaining patterns, each with the index below which watchers were not notified. A
-    /// pattern's index may have been reused, so it is matched again.
+    /// The remaining patterns, as (pattern index, number of watchers still to notify). A pattern
+    /// index may have been reused, so the pattern is matched again.
     left: Vec<(u32, u32)>,
     /// The name changed again after some watchers were notified, so another round follows.
     again: bool,

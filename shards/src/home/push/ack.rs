@@ -62,8 +62,9 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    /// The output of a congested connection was written: restarts the timeout of a push in flight.
-    /// This happens once per push, so that repeated congestion cannot postpone a retry for ever.
+    /// Restarts the ack timeout of a push in flight once a congested connection's output has been
+    /// written. This happens once per push, so that repeated congestion cannot postpone a retry
+    /// forever.
     pub(crate) fn on_output_written(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let (ack_ms, held_ms) =
             (M::ack_timeout_ms(&cx.env.settings), cx.env.settings.push_coalesce_ms);
@@ -82,14 +83,14 @@ impl<M: PushModule> Subscriptions<M> {
         if is_large { 4 * self.window.latency_ms(now_ms) } else { 0 }
     }
 
-    /// Whether the push in flight may still wait in the output of a congested connection.
+    /// Returns true if the push in flight may still be buffered in a congested connection's output.
     fn is_unwritten(&self, cx: &Context, index: u32) -> bool {
         let subscription = &self.records[index];
         subscription.flags & WRITTEN == 0
             && cx.conns.at(subscription.conn).is_some_and(|connection| connection.congested)
     }
 
-    /// A push got a negative ack, or none in time: schedules a retry with the latest state.
+    /// Schedules a retry with the latest state after a negative ack or an ack timeout.
     fn failed(
         &mut self,
         cx: &mut Context,
@@ -129,7 +130,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// A timer entry of a subscription expired.
+    /// Handles a subscription's timer: an ack timeout, a coalescing timeout or the end of a delay.
     pub(crate) fn subscription_due(
         &mut self,
         cx: &mut Context,
@@ -172,8 +173,8 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    /// A newer state was held back for long enough: it is sent, and the earlier push's ack is no
-    /// longer awaited.
+    /// Handles the coalescing timeout: stops waiting for the previous push's ack, and sends the
+    /// newer state.
     fn on_hold_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let behind = self.is_behind(index);
         let subscription = &mut self.records[index];

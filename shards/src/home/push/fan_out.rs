@@ -22,8 +22,8 @@ use crate::response;
 use crate::settings::PlantedBug;
 
 impl<M: PushModule> Subscriptions<M> {
-    /// Whether a topic's state may be pushed to this subscription. If not, the subscription is
-    /// marked as withheld.
+    /// Returns true if the subscriber may read the topic. Otherwise marks the subscription as
+    /// withheld.
     pub(crate) fn may_be_pushed(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
         let connection = cx.conns.at(self.records[index].conn);
@@ -196,7 +196,8 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Ends the turn's pushes if many were copies, so that these are sent before more are built.
+    /// Ends this turn's pushes once too many bytes were copied for single subscribers, so that
+    /// these are sent before more are built.
     fn pause_after_copies(&self, visits: &mut usize) {
         if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
             *visits = 0;
@@ -224,7 +225,8 @@ impl<M: PushModule> Subscriptions<M> {
         self.push(cx, index, turn)
     }
 
-    /// Holds the latest state back until the push in flight is acknowledged, but not for long.
+    /// Holds back the latest state until the push in flight is acknowledged or the coalescing
+    /// timeout expires.
     fn hold(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let latest = self.topic_of(index).revision;
         let covers = cx.env.settings.has_bug(PlantedBug::PushInFlightCovers);
@@ -237,7 +239,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Whether the client lacks the latest state, or a mandatory push of it is due.
+    /// Returns true if the client lacks the latest state, or a mandatory push is due.
     pub(crate) fn is_behind(&self, index: u32) -> bool {
         let subscription = &self.records[index];
         let is_owed = subscription.owed && subscription.stage != Stage::Delayed;
@@ -254,7 +256,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
         let slot = self.records[index].conn;
         let home = cx.env.home;
-        let connection = cx.conns.at_mut(slot).expect("subscriptions go with it");
+        let connection = cx.conns.at_mut(slot).expect("a subscriber is connected");
         if connection.congested || connection.stage != ConnectionStage::Registered {
             let subscription = &mut self.records[index];
             (subscription.stage, subscription.held) = (Stage::Idle, false);
@@ -292,8 +294,8 @@ impl<M: PushModule> Subscriptions<M> {
         self.expire_charges(cx, now_ms);
     }
 
-    /// Releases expired charges. Any timer entry of a subscription calls this, so the window needs
-    /// no kind of timer of its own.
+    /// Releases expired charges. Every subscription timer calls this, so the window needs no timer
+    /// type of its own.
     pub(crate) fn expire_charges(&mut self, cx: &mut Context, now_ms: u64) {
         let limits = cx.env.settings.push_window;
         if let Some((due_ms, index)) = self.window.expire(now_ms, &limits) {
@@ -380,7 +382,7 @@ pub(crate) fn push_withheld(
 /// The lists of withheld entries may contain duplicates and removed entries, up to this multiple of
 /// the number of records.
 const WITHHELD_LIST_FACTOR_MAX: usize = 2;
-/// Lists up to this length are not cleaned up.
+/// Withheld lists up to this length are never compacted.
 pub(crate) const WITHHELD_LIST_MIN: usize = 64;
 
 #[cfg(test)]

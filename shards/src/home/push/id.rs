@@ -1,4 +1,4 @@
-//! Request ids of pushes: unique and increasing for each connection, and they contain the target of
+//! Request ids of pushes. They are unique and increasing per connection, and encode the target of
 //! the ack.
 //!
 //! The high bits count the connection's requests. The low bits are the number of the subscription
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_increase_and_find_their_target() {
+    fn request_ids_increase_and_encode_their_target() {
         let ids =
             [for_subscription(1, 7), for_connection(2), for_subscription(3, 0), for_listener(4, 9)];
         assert!(ids.is_sorted());

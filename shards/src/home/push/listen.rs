@@ -59,7 +59,8 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// A round has verified a listener: sends its withheld notification, if it still needs one.
+    /// Marks a listener as verified after a round, and sends its withheld notification if still
+    /// needed.
     pub(crate) fn release_listener(&mut self, cx: &mut Context, index: u32) {
         if self.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
@@ -81,7 +82,8 @@ impl Subscriptions<Configs> {
     /// Records that a connection received this content, so that operators see it immediately: some
     /// SDKs report their MD5 only when they listen again, minutes later.
     pub(crate) fn record_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
-        // A query need not replace the copy that an unverified listener has reported.
+        // Keep the MD5 that an unverified listener reported: the client may not adopt the query
+        // result.
         if let Some(index) = self.find(conn.slot, key)
             && self.records[index].flags & UNVERIFIED == 0
         {
@@ -89,8 +91,8 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// A listener's copy is current, as after a gray release for other clients. It will not query,
-    /// so its notification no longer counts against the push window.
+    /// Releases the push window charge of a listener whose copy is already current, for example
+    /// after a gray release for other clients. Such a client will not query.
     pub(crate) fn cancel_charge(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
         if self.window.has_charges()
             && let Some(index) = self.find(conn.slot, key)
@@ -109,7 +111,7 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// The connection was closed: removes all its listeners.
+    /// Removes all listeners of a closed connection.
     pub(crate) fn unlisten_all(&mut self, mut list: SubscriptionList) {
         while list.first != END {
             self.remove(list.first, &mut list);
@@ -132,7 +134,7 @@ impl Subscriptions<Configs> {
             listener.client.blank_tenant = client.blank_tenant;
             listener.confirm(client.md5);
             if listener.stage == Stage::Withheld {
-                // The request was authorized, so the permission is back.
+                // The request was authorized, so the user has the permission again.
                 listener.stage = Stage::Idle;
                 self.schedule(index);
             }

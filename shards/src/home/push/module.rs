@@ -1,4 +1,4 @@
-//! What differs between pushes of services and notifications of config changes.
+//! Traits for the differences between service pushes and config change notifications.
 //!
 //! Both are delivered in the same way: [`fan_out`](crate::home::push::fan_out) decides what is sent
 //! to a subscriber and when, [`ack`](crate::home::push::ack) handles the responses.
@@ -16,11 +16,11 @@ use nacre_proto::quirks::Quirks;
 
 /// The data that a client receives because of a push.
 pub trait Payload: Sized {
-    /// Whether the push contains the payload, so that its ack confirms it. Otherwise the client
+    /// True if the push contains the payload, so that its ack confirms it. Otherwise the client
     /// queries, and the payload is confirmed when the response has been written.
     const IS_IN_PUSH: bool;
 
-    /// Upper bound of a topic's payload.
+    /// Returns an upper bound on the size of a topic's payload.
     fn payload_bytes(all: &Subscriptions<Self>, cx: &Context, topic: u32) -> usize
     where
         Self: PushModule;
@@ -64,10 +64,10 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
 
     /// Ack timeout of a push, ms.
     fn ack_timeout_ms(settings: &Settings) -> u32;
-    /// Whether a newer state waits for the ack of the previous push.
+    /// Returns true if a newer state waits for the ack of the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
 
-    /// Whether the next push makes the client receive a payload that the window has yet to count.
+    /// Returns true if the next push must be charged to the push window.
     fn is_charged(_: &Self::Client) -> bool {
         true
     }
@@ -80,11 +80,11 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
         index: u32,
         quirks: Quirks,
     ) -> bool;
-    /// The push with this number, for one subscriber.
+    /// Builds the push message for one subscriber, with the request number `number`.
     fn message(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body;
     fn deliveries(counters: &mut Counters) -> &mut Deliveries;
-    /// A push was acknowledged. May schedule a repetition.
+    /// Called when a push is acknowledged. May schedule a repeat of the push.
     fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64);
-    /// A push has failed. Returns the time until the retry, ms; `None` if there is none.
+    /// Called when a push fails. Returns the retry delay, or `None` if no retries are left.
     fn retry_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32>;
 }

@@ -27,13 +27,13 @@ use crate::settings::Settings;
 use crate::wheel::Timer;
 use nacre_proto::quirks::Quirks;
 
-/// The n-th retry is sent n times this after the failure.
+/// Linear backoff: the n-th retry is delayed by n times this value.
 const RETRY_STEP_MS: u32 = 2_000;
 
 /// The state of the client's copy, and of its notifications.
 #[derive(Debug, Clone, Copy)]
 pub struct Listener {
-    /// MD5 of the client's copy: as it reported, or as it has received since.
+    /// MD5 of the client's copy, as last reported by the client or served to it.
     pub md5: Option<Md5>,
     /// The client sent no tenant, so notifications contain none.
     pub blank_tenant: bool,
@@ -51,8 +51,8 @@ impl Listener {
 }
 
 impl Subscription<Configs> {
-    /// The client has queried or listened, so it knows of every change so far. Cancels a pending
-    /// repetition, but not the retry of an unacknowledged notification.
+    /// Records that the client has queried or listened, and so has seen every change so far.
+    /// Cancels a pending repetition, but not the retry of an unacknowledged notification.
     pub(super) fn confirm(&mut self, md5: Option<Md5>) {
         self.client.md5 = md5;
         self.client.unconfirmed = 0;

@@ -1,4 +1,4 @@
-//! Pushes of services: what subscribers get, and the delays of a change.
+//! Service pushes: their content, and the delay between a change and its push.
 //!
 //! The owner core of a service only knows that this core has subscribers. It learns this from the
 //! first `CoreRequest::Subscribe`, and `CoreRequest::Uninterested` ends it when the last subscriber
@@ -41,7 +41,7 @@ pub struct ServiceState {
     pub bodies: BodyCache,
     /// Tick of the timer entry that ends its push delay.
     timer: Tick,
-    /// When its first state arrived; wraps.
+    /// Arrival time of the service's first state. Wraps around.
     since_ms: u32,
 }
 
@@ -134,7 +134,7 @@ impl PushModule for Services {
 }
 
 impl Subscriptions<Services> {
-    /// The owner core sent a newer state.
+    /// Handles a new state of a service from its owner core.
     pub(crate) fn changed(
         &mut self,
         cx: &mut Context,
@@ -179,8 +179,8 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// The delay of a change: as configured, or that of a reconnect storm while the clients of the
-    /// service reconnect.
+    /// Returns the delay before a change is pushed: the configured one, or the storm delay while
+    /// the service's clients are reconnecting.
     pub(crate) fn push_delay_ms(
         &mut self,
         cx: &mut Context,
@@ -202,7 +202,7 @@ impl Subscriptions<Services> {
         service.state.timer = cx.env.wheel.insert(deadline, Timer::Service(index));
     }
 
-    /// The push delay of a service has ended.
+    /// Starts a service's fan-out when its push delay ends.
     pub(crate) fn service_due(&mut self, cx: &mut Context, index: u32, tick: Tick) {
         if let Some(service) = self.topics.get_mut(index)
             && service.state.timer == tick

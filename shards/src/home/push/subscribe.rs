@@ -93,7 +93,7 @@ impl Subscriptions<Services> {
             let cursor = &mut self.topics[service].cursor;
             *cursor = cursor.saturating_sub(1);
         }
-        let connection = cx.conns.at_mut(slot).expect("subscriptions go with it");
+        let connection = cx.conns.at_mut(slot).expect("a subscriber is connected");
         let (filter, unused) = self.remove(index, &mut connection.subscriptions);
         self.filters.release(filter);
         if let Some(service) = unused
@@ -153,7 +153,7 @@ impl Subscriptions<Services> {
                 subscription.stage = Stage::Idle;
                 subscription.owed = false;
             }
-            // The request was authorized, so the permission is back.
+            // The request was authorized, so the user has the permission again.
             Stage::Withheld => {
                 subscription.stage = Stage::Idle;
                 subscription.owed = false;

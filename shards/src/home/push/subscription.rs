@@ -12,18 +12,18 @@ use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
 use std::collections::VecDeque;
 
-/// What a subscription waits for.
+/// The delivery state of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// The response to the client's request; nothing is pushed before.
+    /// The client's request has no response yet; nothing is pushed.
     Requested,
-    /// The next change.
+    /// Waiting for the next change.
     Idle,
-    /// The ack of a push. If a newer state is held back: that ack, or the coalescing timeout.
+    /// Waiting for the ack of a push or, if a newer state is held back, for the coalescing timeout.
     InFlight,
-    /// The time of a delayed push: a retry, or the first push.
+    /// Waiting to send a delayed push: a retry, or the first push.
     Delayed,
-    /// Its user lost the permission ([`crate::home::conns::users`]); nothing is pushed.
+    /// The user lost the permission ([`crate::home::conns::users`]); nothing is pushed.
     Withheld,
 }
 
@@ -40,11 +40,12 @@ pub struct Subscription<M: PushModule> {
     /// Previous and next subscription of the same connection.
     previous: u32,
     pub next: u32,
-    /// Low bits of the number of the last push; 0 before the first.
+    /// Low bits of the last push's request number; 0 before the first push.
     pub number: u32,
-    /// Tick of its valid entry in the timer wheel.
+    /// Tick of the subscription's current entry in the timer wheel.
     pub timer: Tick,
-    /// When `stage` times out; wraps. While it is [`Stage::Requested`]: the stream of the request.
+    /// The deadline of `stage`; wraps around. In [`Stage::Requested`], holds the request's stream
+    /// id instead.
     pub deadline: u32,
     pub client: M::Client,
     pub stage: Stage,
@@ -59,19 +60,19 @@ pub struct Subscription<M: PushModule> {
 /// The subscription is in [`Subscriptions::ready`], or waits for the window.
 pub const QUEUED: u8 = 1;
 
-/// Its connection has recovered from congestion since the last push, so that push was written.
+/// The connection has recovered from congestion since the last push, so that push was written.
 pub const WRITTEN: u8 = 2;
 
 /// The client's copy may be newer than this node's, so nothing is pushed
 /// ([`crate::home::config::verify`]).
 pub const UNVERIFIED: u8 = 4;
 
-/// It was pushed a change and has not acknowledged it. The push that follows a subscribe request
-/// and the repetition of an acknowledged push carry no change.
+/// The unacknowledged push carries a change. The push after a subscribe request and the repetition
+/// of an acknowledged push do not.
 pub const CARRIES_CHANGE: u8 = 0x80;
 
 impl<M: PushModule> Subscription<M> {
-    /// The client is being pushed this revision.
+    /// Records that this revision is being pushed to the client.
     pub fn advance_to(&mut self, revision: u64) {
         if self.revision < revision {
             self.flags |= CARRIES_CHANGE;
@@ -96,7 +97,7 @@ pub struct SubscribedTopic<M: PushModule> {
     pub fan: FanOut,
     /// Subscribers below this index have not been visited in this round.
     pub cursor: u32,
-    /// The size of its payload if the window paces it, otherwise 0.
+    /// The payload size if the window paces this topic, otherwise 0.
     pub paced_bytes: u32,
     pub state: M::State,
 }
@@ -283,7 +284,6 @@ impl<M: PushModule> Subscriptions<M> {
         (removed.client, Some(topic.key))
     }
 
-    /// Whether the window paces a subscription's topic.
     pub fn is_paced(&self, index: u32) -> bool {
         self.topic_of(index).paced_bytes > 0
     }

@@ -32,7 +32,7 @@ pub struct Event {
     /// The timestamp in the connection's id. Distinguishes connections that used the same slot.
     pub conn_id_ms: u64,
     pub slot: u32,
-    /// Low 29 bits of the push's number on its connection, then the kind of event.
+    /// The push's request number (low 29 bits), followed by the event kind.
     number: u32,
 }
 
@@ -47,7 +47,7 @@ const _: () = assert!(TRACE_BYTES_MAX <= 704 * 1_024, "the budget of a core");
 const KIND_BITS: u32 = 3;
 
 impl Event {
-    /// Low bits of the push's number on its connection.
+    /// Low bits of the push's request number.
     pub fn number(&self) -> u32 {
         self.number >> KIND_BITS
     }

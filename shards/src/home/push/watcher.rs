@@ -17,7 +17,7 @@ use ahash::RandomState;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// How long a service without waiting calls is kept, ms.
+/// Idle timeout of a watched service without waiting calls.
 const IDLE_MS: u64 = 10_000;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ struct WatchedService {
     view: Option<Arc<View>>,
     /// The ticket of each waiting call, and the latest revision that its caller has.
     waiting: Vec<(u32, u64)>,
-    /// Tick of its valid entry in the timer wheel.
+    /// Tick of the service's current entry in the timer wheel.
     timer: Tick,
 }
 
@@ -54,7 +54,7 @@ impl Watchers {
         self.by_key.find(key, |at| self.services[at].key == *key)
     }
 
-    /// Whether the owner core must keep reporting this service.
+    /// Returns true if the service is watched, so that its owner core must keep sending changes.
     pub fn is_watched(&self, key: &ServiceKey) -> bool {
         self.find(key).is_some()
     }

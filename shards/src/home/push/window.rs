@@ -12,8 +12,8 @@
 use crate::limits::PushWindowLimits;
 use std::collections::VecDeque;
 
-/// The highest latency that counts, in multiples of the minimum expiry. It bounds how long slow
-/// clients can delay the others.
+/// Cap on a latency sample, in multiples of the minimum expiry. It bounds how long slow clients can
+/// delay the others.
 const LATENCY_FACTOR_MAX: u64 = 10;
 
 /// The latency estimate is forgotten after this many milliseconds without a confirmation.
@@ -36,7 +36,7 @@ struct Charge {
 /// The window of one module on one core.
 #[derive(Debug, Default)]
 pub struct Window {
-    /// Oldest first, which is about the order of their confirmations.
+    /// Outstanding charges, oldest first, which is roughly the order of their confirmations.
     charges: VecDeque<Charge>,
     in_flight_bytes: usize,
     /// Bytes charged in the current drain.
@@ -45,7 +45,7 @@ pub struct Window {
     /// Moving average of the time from a push to its confirmation, and when it was last updated.
     latency_ms: u64,
     sampled_ms: u64,
-    /// When the timer entry for the next expiry is due.
+    /// Deadline of the timer entry for the next expiry.
     timer_ms: u64,
     topics: VecDeque<u32>,
     subscriptions: VecDeque<u32>,
@@ -53,7 +53,6 @@ pub struct Window {
 }
 
 impl Window {
-    /// Queues work behind that of its kind.
     pub fn enqueue(&mut self, paced: Paced) {
         match paced {
             Paced::Topic(topic) => self.topics.push_back(topic),
@@ -61,7 +60,8 @@ impl Window {
         }
     }
 
-    /// The next work. Topics and single subscriptions alternate, so that neither starves.
+    /// Pops the next queued item. Topics and single subscriptions alternate, so that neither
+    /// starves.
     pub fn dequeue(&mut self) -> Option<Paced> {
         self.prefers_topic = !self.prefers_topic;
         if self.subscriptions.is_empty() || (self.prefers_topic && !self.topics.is_empty()) {
@@ -78,7 +78,6 @@ impl Window {
         self.topics.len() + self.subscriptions.len()
     }
 
-    /// Whether the next drain can send something.
     pub fn has_work(&self) -> bool {
         !self.is_full && self.queued() > 0
     }
@@ -87,7 +86,7 @@ impl Window {
         self.drain_bytes = 0;
     }
 
-    /// Whether the current drain may send another push, of any size.
+    /// Returns true if the current drain may send another push, of any size.
     pub fn is_open(&self, limits: &PushWindowLimits) -> bool {
         !self.is_full && self.drain_bytes < limits.drain_bytes
     }
@@ -137,7 +136,7 @@ impl Window {
         !self.charges.is_empty()
     }
 
-    /// How long clients currently take to confirm a large payload.
+    /// The current estimate of the time that clients take to confirm a large payload.
     pub fn latency_ms(&self, now_ms: u64) -> u64 {
         if now_ms < self.sampled_ms + LATENCY_TTL_MS { self.latency_ms } else { 0 }
     }

@@ -164,7 +164,7 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
 }
 
 #[test]
-fn other_operations_are_unsupported() {
+fn unknown_operation_types_are_rejected() {
     for (operation, text) in [
         (Some("move"), "move"),
         (None, "null"),
@@ -220,7 +220,7 @@ fn missing_required_fields_are_rejected() {
 }
 
 #[test]
-fn a_batch_is_checked_one_by_one_and_may_be_empty() {
+fn batch_validates_each_instance_and_may_be_empty() {
     let request = |instances| BatchInstanceRequest {
         service_name: Some("orders".into()),
         operation: Some("batchRegisterInstance".into()),
@@ -433,9 +433,8 @@ mod properties {
             }
         }
 
-        /// Requests that store nothing do not panic either.
         #[test]
-        fn names_of_any_kind_do_not_panic(
+        fn read_requests_with_arbitrary_names_do_not_panic(
             names in (text(), text(), text()), clusters in text(), pattern in text(),
         ) {
             for param_check in [true, false] {

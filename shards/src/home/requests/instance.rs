@@ -80,8 +80,9 @@ fn address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32)>> {
     Some(Box::new((instance.ip.as_deref()?.into(), i32::try_from(instance.port).ok()?)))
 }
 
-/// The owner core checks conflicts with ephemeral instances, the replicated state decides the rest
-/// (`naming.md` 3.3). Any client may send it, because the instance does not end with a connection.
+/// Handles a `PersistentInstanceRequest` (`naming.md` 3.3). The owner core checks for conflicts
+/// with ephemeral instances, and the replicated state checks the rest. Clients of any module may
+/// send it, because the instance outlives the connection.
 fn persist(
     request: &InstanceRequest<'_>,
     home: &mut HomeState,
@@ -89,7 +90,7 @@ fn persist(
     turn: &mut Turn<'_>,
 ) -> Outcome {
     let call = check_persistent(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
-    let service = call.service().expect("the order names a service");
+    let service = call.service().expect("the call names a service");
     let owner = home.owner_with_capacity(service, turn)?;
     home.cx.env.queues.send(owner, CoreRequest::ApiCall { waiter, call: Box::new(call) }, turn);
     Ok(None)
@@ -128,7 +129,7 @@ pub enum InstanceOp {
     Deregister { service: ServiceKey },
 }
 
-/// `ids` is the home core's source of snowflake ids.
+/// Validates a request for an ephemeral instance. `ids` generates snowflake instance ids.
 pub fn check_ephemeral(
     request: &InstanceRequest<'_>,
     rules: &NamingSettings,
@@ -155,8 +156,8 @@ pub fn check_ephemeral(
     }
 }
 
-/// The owner core checks the command before it goes to the Raft log. The checks of ephemeral
-/// instances do not apply (`grpc-protocol.md` 9.5).
+/// Validates a request for a persistent instance, and builds the call that the owner core checks
+/// before proposing it. The checks for ephemeral instances do not apply (`grpc-protocol.md` 9.5).
 pub fn check_persistent(
     request: &InstanceRequest<'_>,
     rules: &NamingSettings,
@@ -188,7 +189,8 @@ pub fn check_persistent(
     })
 }
 
-/// The service, and the full list of instances that replaces what the connection publishes.
+/// Validates a batch. Returns the service, and the instances that replace the connection's
+/// publication.
 pub fn check_batch(
     request: &BatchInstanceRequest<'_>,
     rules: &NamingSettings,

@@ -82,7 +82,7 @@ fn action(
 }
 
 impl HomeState {
-    /// Passes the call of a task to the lock service.
+    /// Forwards an API call to the lock service.
     pub(crate) fn lock_api_call(
         &mut self,
         waiter: Waiter,
@@ -91,7 +91,8 @@ impl HomeState {
     ) -> Result<(), CallError> {
         let to = self.cx.env.map.raft_core();
         if let LockCall::Cancelled { release } = &mut *call {
-            // The client of a stopping node keeps its position, and retries on another node.
+            // During shutdown the client keeps its position in the wait queue, and retries on
+            // another node.
             *release &= self.cx.env.phase != Phase::Stopping;
             self.cx.env.queues.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
         } else if self.cx.env.queues.has_capacity(to, turn) {

@@ -27,7 +27,6 @@ const WATCH: &str = r#"{"groupKeyPattern":"n>>g>>d*","namespace":"other","watchT
 const LISTEN: &str = r#"{"configListenContexts":[{"tenant":"n","group":"g","dataId":"d"},
     {"tenant":"m","group":"g","dataId":"e"}]}"#;
 
-/// One row for each request type.
 #[test]
 fn every_request_type_has_the_expected_permission() {
     let read = |text: &str| Some((Action::Read, text.to_owned()));

@@ -17,7 +17,7 @@ use nacre_proto::naming::ServiceListRequest;
 use nacre_proto::request::Kind;
 
 impl UnaryRequest for ServiceListRequest<'_> {
-    /// It lists the whole group, even if the request names a service.
+    /// Requires permission on the whole group, which is listed even if the request names a service.
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
         naming(Action::Read, &self.namespace, &self.group_name, &None)
     }

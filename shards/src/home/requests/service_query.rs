@@ -37,7 +37,7 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
     }
 }
 
-/// A blank name is no error: the response is an empty service.
+/// Validates the query. A blank name is allowed, and yields an empty service.
 pub fn check(
     request: &ServiceQueryRequest<'_>,
     rules: &NamingSettings,

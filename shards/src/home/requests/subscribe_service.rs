@@ -53,7 +53,8 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
     }
 }
 
-/// The service, the filter, and whether it subscribes (true) or unsubscribes.
+/// Validates the request. Returns the service, the filter, and true to subscribe or false to
+/// unsubscribe.
 pub fn check(
     request: &SubscribeServiceRequest<'_>,
     rules: &NamingSettings,

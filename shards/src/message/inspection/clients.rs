@@ -3,8 +3,8 @@
 use crate::key::{ConnKey, ServiceKey};
 use crate::message::profile::{Abilities, Source};
 
-/// Where the next query continues. Only meaningful to the core that returned it. The default is the
-/// beginning.
+/// The position at which the next query continues. Only meaningful to the core that returned it.
+/// The default is the beginning.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cursor {
     pub(crate) part: u8,
@@ -20,7 +20,8 @@ impl Cursor {
         Self { skip: rows, ..Self::default() }
     }
 
-    /// For [`crate::message::inspection::Inspection::Subscribed`].
+    /// The subscription index at which [`crate::message::inspection::Inspection::Subscribed`]
+    /// continues.
     pub fn slot(self) -> u32 {
         self.slot
     }
@@ -67,7 +68,7 @@ impl ServiceFilter {
 pub struct ConnectionRow {
     pub conn: ConnKey,
     pub id: String,
-    /// From its setup.
+    /// The address that the client reported in its setup.
     pub client_ip: String,
     pub remote_ip: String,
     pub remote_port: u16,
@@ -75,14 +76,14 @@ pub struct ConnectionRow {
     pub app: Box<str>,
     pub tenant: Box<str>,
     pub source: Source,
-    /// It is a naming client.
+    /// True for a naming client.
     pub naming: bool,
     pub labels: Box<[(Box<str>, Box<str>)]>,
     pub abilities: Option<Abilities>,
-    /// Unix milliseconds, like the next one.
+    /// `created_ms` and `active_ms` are Unix times.
     pub created_ms: u64,
     pub active_ms: u64,
-    /// Its unread output exceeds the limit.
+    /// True if the client's unread output exceeds the limit.
     pub congested: bool,
 }
 
@@ -112,7 +113,7 @@ pub struct AddressRow {
     pub service: ServiceKey,
     pub address: Address,
     pub role: Role,
-    /// Time of its last heartbeat or poll, Unix milliseconds.
+    /// Time of the client's last heartbeat or poll, in Unix ms.
     pub active_ms: u64,
 }
 
@@ -125,7 +126,6 @@ pub enum Role {
 #[derive(Debug, Clone, PartialEq)]
 pub struct SubscriberRow {
     pub service: ServiceKey,
-    /// The client's id.
     pub id: String,
     pub ip: String,
     /// The port for datagrams; 0 for a connection.

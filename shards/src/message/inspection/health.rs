@@ -1,25 +1,26 @@
-//! Why instances are healthy or not, for operators.
+//! The source of each instance's health, for operators.
 
 use crate::health::check::{ProbeOutcome, SkipReason};
 use crate::key::ConnKey;
 
-/// What decides whether an instance is healthy, as far as this node knows. Times are Unix
+/// The mechanism that determines an instance's health, as far as this node knows. Times are Unix
 /// milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthSource {
-    /// It lives as long as this connection.
+    /// The instance lives as long as this connection.
     Connection(ConnKey),
-    /// Its client sends heartbeats to this node.
+    /// The instance's client sends heartbeats to this node.
     Heartbeats { last_ms: u64, unhealthy_ms: Option<u64> },
-    /// It is persistent, and this node checks it.
+    /// A persistent instance that this node probes.
     Checked {
         unchecked: Option<SkipReason>,
         last: Option<(ProbeOutcome, u64)>,
-        /// `None` if it is healthy, or was not when this node started.
+        /// The time at which the instance became unhealthy. `None` if it is healthy, or was already
+        /// unhealthy when this node started.
         unhealthy_ms: Option<u64>,
     },
-    /// It is persistent, and nothing checks it.
+    /// A persistent instance without a health check.
     Unchecked,
-    /// Another node has its client or checks it.
+    /// Another node serves the instance's client, or probes the instance.
     Remote,
 }

@@ -15,13 +15,13 @@ const TLS: &str = "preserved.health.grpc.tls";
 /// `ServiceDiscovery`.
 pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// Whether an instance opts in to gRPC checks. Stored apart from the metadata, since every
-/// registration reads it.
+/// An instance's opt-in to gRPC checks. Stored apart from the metadata, since every registration
+/// reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,
     Yes,
-    /// It has opted in, and has failed so often that it is not listed.
+    /// The instance has opted in, and has failed so many checks that it is not listed.
     Hidden,
 }
 
@@ -37,12 +37,12 @@ impl CheckOptIn {
 pub enum CheckStatus {
     Healthy,
     Unhealthy,
-    /// It is not listed until it responds again.
+    /// The instance is not listed until it responds again.
     Hidden,
 }
 
 impl Host {
-    /// Whether it was imported from Kubernetes, which then decides whether it is ready.
+    /// Returns true if the instance was imported from Kubernetes, which then decides its readiness.
     pub fn is_from_kubernetes(&self) -> bool {
         !self.ephemeral() && {
             let metadata = self.pairs();
@@ -54,12 +54,12 @@ impl Host {
         self.opt_in != CheckOptIn::No
     }
 
-    /// Whether it is left out of all lists, because its checks failed.
+    /// Returns true if the instance is omitted from all lists because its checks failed.
     pub fn is_hidden(&self) -> bool {
         self.opt_in == CheckOptIn::Hidden
     }
 
-    /// The port and the gRPC service to check, if it has opted in.
+    /// The port and the gRPC service to check, if the instance has opted in.
     pub fn grpc_check(&self) -> Option<(i32, Arc<str>)> {
         if !self.opts_in_to_checks() {
             return None;

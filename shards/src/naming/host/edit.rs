@@ -1,4 +1,5 @@
-//! Changes of a published instance: its health by heartbeats, the rest by administrators.
+//! Edits of a published instance: health changes by heartbeats, and other changes by
+//! administrators.
 
 use super::{
     DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_metadata_json,
@@ -18,7 +19,7 @@ pub struct Edit {
 }
 
 impl Publication {
-    /// Sets the health of all its instances. True if that changed any.
+    /// Sets the health of all instances. Returns true if any changed.
     pub fn set_healthy(&mut self, healthy: bool) -> bool {
         let hosts = self.hosts_mut().iter_mut();
         hosts.fold(false, |changed, host| changed | host.set_healthy(healthy))
@@ -52,7 +53,7 @@ impl Host {
         self
     }
 
-    /// Its metadata. The stored JSON was written by this module, so it always parses.
+    /// Parses the metadata. This module wrote the stored JSON, so it always parses.
     pub fn pairs(&self) -> Pairs<'_> {
         json_object(self.metadata()).unwrap_or_default()
     }
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn details_have_nacos_keys() {
+    fn instance_detail_json_matches_nacos() {
         let instance = Instance { metadata: [("a", "b")].into_iter().collect(), ..plain() };
         let mut out = Vec::new();
         host(&instance).write_detail("service", &GroupedName::new(&key()), &mut out);

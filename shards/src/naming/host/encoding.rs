@@ -160,14 +160,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_without_panic(
+        fn decoding_arbitrary_bytes_does_not_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..200),
         ) {
             let _ = Host::decode(&mut Reader::new(&bytes));
         }
 
         #[test]
-        fn one_changed_byte_is_read_without_panic(at in any::<usize>(), byte: u8) {
+        fn decoding_a_corrupted_host_does_not_panic(at in any::<usize>(), byte: u8) {
             let metadata = [("a", "b")].into_iter().collect();
             let ip = Some("10.0.0.1".into());
             let instance = Instance { ip, port: 80, metadata, ..Instance::default() };

@@ -27,7 +27,7 @@ fn plain() -> Instance<'static> {
     Instance { ip: Some("192.0.2.11".into()), port: 8080, ..Instance::default() }
 }
 
-/// java-nacos-client-3.1.1.jsonl, the first query response, byte for byte.
+/// The expected JSON is the first query response in java-nacos-client-3.1.1.jsonl.
 #[test]
 fn java_instance_json_matches_reference() {
     let metadata = [("zone", "a"), ("version", "1")].into_iter().collect();
@@ -43,14 +43,14 @@ fn java_instance_json_matches_reference() {
 }
 
 #[test]
-fn without_metadata_the_generator_is_simple() {
+fn id_generator_is_simple_without_metadata() {
     let json = json_of(&plain());
     assert_eq!(json["metadata"], json!({}));
     assert_eq!(json["instanceIdGenerator"], "simple");
 }
 
 #[test]
-fn an_id_shows_the_cluster_as_the_client_sent_it() {
+fn instance_id_contains_the_cluster_as_sent() {
     let table = [
         (None, "192.0.2.11#8080#null#DEFAULT_GROUP@@j31-svc", "DEFAULT"),
         (Some(""), "192.0.2.11#8080##DEFAULT_GROUP@@j31-svc", "DEFAULT"),
@@ -78,7 +78,7 @@ fn id_uses_client_supplied_id_or_service_name() {
 }
 
 #[test]
-fn reserved_metadata_sets_the_times_when_all_digits() {
+fn only_numeric_reserved_metadata_sets_heartbeat_times() {
     let metadata = [
         ("preserved.heart.beat.interval", "1000"),
         ("preserved.heart.beat.timeout", "3s"),
@@ -184,7 +184,7 @@ fn equal_instances_are_equal_hosts() {
     assert_ne!(host(&plain()), host(&Instance { enabled: false, ..plain() }));
 }
 
-/// Otherwise a view of many instances, which a client chooses, would take quadratic time.
+/// Client-chosen hash collisions would make building a view take quadratic time.
 #[test]
 fn hash_covers_all_client_controlled_fields() {
     let hasher = ahash::RandomState::with_seeds(1, 2, 3, 4);

@@ -96,7 +96,7 @@ fn rejected_values_change_nothing() {
 }
 
 #[test]
-fn each_switch_is_kept_once() {
+fn setting_a_switch_replaces_its_previous_value() {
     let mut values = SwitchValues::default();
     for (entry, value) in [
         ("check", "false"),
@@ -129,8 +129,7 @@ fn local_value_overrides_replicated_until_set_for_all() {
     shared.publish(&all);
     let now = shared.load();
     assert_eq!((now.health_check_enabled, now.push_enabled, now.check_times), (true, false, 7));
-    // A change of another entry repeats this one, which does not undo the value set on this node
-    // since.
+    // Publishing another entry republishes `check` unchanged, which must not undo the local value.
     shared.set_local("check", "false").unwrap();
     all.put("distro", "false").unwrap();
     shared.publish(&all);

@@ -54,7 +54,7 @@ impl View {
         enabled.map(|span| &self.text[span.start as usize..][..span.bytes as usize])
     }
 
-    /// Whether any instance is in the clusters of the filter.
+    /// Returns true if any instance is in the filter's clusters.
     pub fn has_clusters(&self, filter: &Filter) -> bool {
         let mut selected = filter.selected().into_iter().flatten().peekable();
         let exists = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);

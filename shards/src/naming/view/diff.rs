@@ -46,7 +46,8 @@ impl View {
         let end = ends.take_while(is_same).count();
         let (old_rest, new_rest) = (&old[start..old.len() - end], &new[start..new.len() - end]);
 
-        // Counted, because protection can make two instances equal.
+        // Count occurrences instead of using a set, because protection can make two instances
+        // equal.
         let mut balances = HashMap::with_hasher(hasher.clone());
         for host in old_rest {
             balances.entry(old_content(host)).or_insert((0, base, *host)).0 -= 1;
@@ -79,7 +80,8 @@ impl View {
         (before, host.healthy() || is_protected, &rest[stored.len()..])
     }
 
-    /// An absent ip counts as empty, and a negative port as 0.
+    /// Extracts an instance's address from its JSON. An absent ip counts as empty, and a negative
+    /// port as 0.
     fn address(&self, host: HostSpan) -> Address<'_> {
         const IP: &[u8] = b",\"ip\":\"";
         // `{"instanceId":"…","ip":"…","port":80,"weight":1.0,"healthy":`

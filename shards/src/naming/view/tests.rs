@@ -92,7 +92,7 @@ fn clusters_are_echoed_as_they_were_sent() {
     }
 }
 
-/// So that a view is allocated once and holds no spare bytes.
+/// An exact capacity means that a view is allocated once and holds no spare bytes.
 #[test]
 fn reserved_capacity_is_exact() {
     let specs =
@@ -116,7 +116,7 @@ const MIXED: [HostSpec; 5] = [
 ];
 
 #[test]
-fn selection_follows_clusters_health_and_enabled() {
+fn filter_selects_by_cluster_and_health_and_omits_disabled() {
     let view = view_of(&MIXED, None);
     let table: &[(Option<&str>, bool, &[&str])] = &[
         (None, false, &["1", "!2", "3", "!4"]),
@@ -143,7 +143,7 @@ fn selection_follows_clusters_health_and_enabled() {
 
 /// `naming.md` 5.2 and 17: thresholds 0, 0.5, 1 with and without `healthyOnly`.
 #[test]
-fn protection_needs_metadata_and_too_few_healthy() {
+fn protection_applies_only_at_or_below_an_explicit_threshold() {
     let two: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", false, true)];
     let none: &'static [HostSpec] = &[("1", "DEFAULT", false, true), ("2", "DEFAULT", false, true)];
     let all: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)];
@@ -188,7 +188,7 @@ fn protection_counts_the_selected_clusters_only() {
 }
 
 #[test]
-fn many_clusters_are_distinguished() {
+fn cluster_filter_works_beyond_the_linear_search_limit() {
     let names: Vec<&'static str> = (0..30).map(|n| &*String::leak(format!("c{n}"))).collect();
     let specs: Vec<HostSpec> = (0..90).map(|n| (names[n / 3], names[n % 30], true, true)).collect();
     let view = view_of(&specs, None);
@@ -209,7 +209,7 @@ fn equal_instances_are_shown_once() {
 }
 
 #[test]
-fn filtered_bodies_are_kept_and_bounded() {
+fn filtered_bodies_are_cached_up_to_the_limit() {
     let view = view_of(&MIXED, None);
     let mut bodies = BodyCache::default();
     let first = bodies.get(&view, &filter(Some("a"), false));
@@ -227,7 +227,6 @@ fn filtered_bodies_are_kept_and_bounded() {
 }
 
 proptest! {
-    /// For any instances and filter: valid JSON, and the same selection as a naive implementation.
     #[test]
     fn selection_matches_naive_implementation(
         picks in proptest::collection::vec(

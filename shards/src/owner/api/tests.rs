@@ -156,7 +156,7 @@ impl Fixture {
         }
     }
 
-    /// Addresses listed, the unhealthy ones marked.
+    /// Returns the listed addresses; unhealthy ones have a `!` prefix.
     fn hosts(&mut self) -> Vec<String> {
         let list = self.list(None);
         let show = |host: &Value| {
@@ -268,7 +268,7 @@ fn heartbeat_with_instance_registers_unknown_instance() {
 }
 
 #[test]
-fn one_client_holds_one_instance_of_a_service() {
+fn http_reregistration_replaces_the_instance_at_its_address() {
     let mut bench = Fixture::new();
     bench.register(A, &[("v", "1")]);
     bench.register("10.0.0.2", &[]);
@@ -305,7 +305,7 @@ fn server_stall_or_shutdown_does_not_expire_instances() {
 }
 
 #[test]
-fn settings_may_keep_instances_until_their_client_is_gone() {
+fn instance_is_removed_at_the_configured_client_expiry() {
     let kept = NamingSettings { expire_instance: false, ..NamingSettings::default() };
     let soon = NamingSettings { client_expired_ms: 20_000, ..NamingSettings::default() };
     for (rules, gone_ms) in [(kept, 180_000), (soon, 20_000)] {
@@ -566,7 +566,7 @@ fn override_expires_after_its_instance_is_removed() {
     assert_eq!(bench.log.service_counts(), (0, 0, 0));
 }
 
-/// The log holds services already, as after a restart.
+/// The replicated state already holds services, as after a restart.
 #[test]
 fn new_owner_loads_replicated_services() {
     let mut bench = Fixture::new();

@@ -11,7 +11,7 @@ struct Fixture {
     stalled_ms: u64,
     service: ServiceKey,
     probe: Option<Probe>,
-    /// `None`: the instance's own port.
+    /// The port to probe; `None` for the instance's own port.
     check_port: Option<i32>,
     members: Option<Members>,
 }
@@ -105,8 +105,8 @@ impl Fixture {
 #[test]
 fn health_changes_after_the_threshold_in_both_directions() {
     use ProbeOutcome::*;
-    // Initial health, results, and the change that the last result leads to. The others lead to
-    // none.
+    // Each row has the initial health, the probe outcomes, and the change after the last outcome.
+    // Earlier outcomes must change nothing.
     let table: &[(bool, &[ProbeOutcome], Option<bool>)] = &[
         (true, &[Passed], None),
         (true, &[TimedOut, TimedOut], None),
@@ -136,7 +136,7 @@ fn health_changes_after_the_threshold_in_both_directions() {
 }
 
 #[test]
-fn threshold_follows_the_switch() {
+fn health_check_times_switch_sets_the_failure_threshold() {
     for times in [1, 2, 5] {
         let mut bench = Fixture::new();
         bench.switches.check_times = times;
@@ -438,7 +438,7 @@ fn state_reports_last_outcome_and_unhealthy_time() {
     assert_eq!(fixture.result(ProbeOutcome::Refused), Some(false));
     let (outcome, began_ms) = state(&fixture).last.unwrap();
     assert_eq!((outcome, began_ms), (ProbeOutcome::Refused, fixture.now_ms - 1));
-    // The log has accepted it.
+    // The health change is committed.
     let since_ms = fixture.now_ms / 1_000 * 1_000;
     fixture.put("10.0.0.1", 80, false);
     assert_eq!(state(&fixture).unhealthy_ms, Some(since_ms));

@@ -197,9 +197,9 @@ fn only_latest_change_is_queued_without_credit() {
     assert_eq!(drained(&mut directory), expected);
 }
 
-/// `naming.md` 8.2: distinct patterns, 50310.
+/// The limit counts distinct patterns, and the error code is 50310 (`naming.md` 8.2).
 #[test]
-fn patterns_are_limited() {
+fn patterns_beyond_the_namespace_limit_are_rejected() {
     let mut directory = directory(2, 500);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>b", &[]).0, 0);
@@ -229,7 +229,7 @@ fn unwatched_patterns_expire() {
 /// `naming.md` 8.2 to 8.4: error 50311, no deletions reported, new names ignored, freed capacity
 /// refilled.
 #[test]
-fn matches_are_limited() {
+fn full_match_set_ignores_new_names_and_is_refilled() {
     let mut directory = directory(20, 3);
     for name in ["a", "b", "c", "d"] {
         publish(&mut directory, &format!("n@@g@@{name}"));
@@ -259,7 +259,7 @@ proptest! {
     /// plus names that were listed without instances at the start. Lists hold the listed names. The
     /// send credit varies.
     #[test]
-    fn watchers_and_lists_agree_with_the_names(
+    fn watchers_and_service_lists_match_the_model(
         steps in proptest::collection::vec((0u8..12, 0u8..3, 0usize..3), 1..200),
         pattern in proptest::sample::select(&["n>>g>>s*", "n>>*>>*1*", "n>>g>>*", "n>>g>>s3"]),
         watch_at in 0usize..100,

@@ -15,7 +15,7 @@ use crate::owner::retention::Retention;
 use bytes::Bytes;
 
 impl Distro {
-    /// `None` if [`Self::drain_links`] replies later.
+    /// Handles a link task's request. Returns `None` if [`Self::drain_links`] replies later.
     pub fn link_request(
         &mut self,
         cx: &mut Context<'_>,

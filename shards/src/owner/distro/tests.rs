@@ -162,7 +162,7 @@ fn purge_of_moved_clients_keeps_unique_instances() {
 }
 
 #[test]
-fn services_that_lose_more_than_half_are_counted() {
+fn purge_counts_services_that_lose_over_half_their_instances() {
     let (mut local, mut remote) = (node(), node());
     for number in [1, 2, 3] {
         publish(&mut local, number, number, 80);
@@ -320,7 +320,7 @@ fn isolated_node_lists_idle_http_client_without_replicating_it() {
 }
 
 #[test]
-fn a_long_stall_does_not_revive_the_http_clients_that_the_quorum_has_removed() {
+fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
     for (gap_ms, replicated) in [(19_999, vec![80, 81]), (20_000, vec![81])] {
         let (mut stalled, mut quorum) = (node(), node());
         register_over_http(&mut stalled, 80, Route::ROAMING);
@@ -333,7 +333,7 @@ fn a_long_stall_does_not_revive_the_http_clients_that_the_quorum_has_removed() {
 }
 
 #[test]
-fn a_stall_restarts_the_period_before_a_cleanup() {
+fn stall_restarts_the_cleanup_grace_period() {
     let mut leader = node();
     execute(&mut leader, Request::Reachability(Reachability::default()));
     leader.stalled(now(9_000), 2_000);
@@ -421,7 +421,7 @@ fn too_many_unsaved_changes_require_a_snapshot() {
 }
 
 #[test]
-fn many_redirected_clients_get_longer_than_the_grace_period() {
+fn redirect_grace_period_is_extended_for_many_clients() {
     let listed_after = |clients: u32, ms: u64| {
         let rules = NamingSettings { redirect_grace_ms: 100, ..NamingSettings::default() };
         let mut owner = OwnerState::new(Core(0), CORES, 7, rules);

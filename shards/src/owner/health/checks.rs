@@ -73,7 +73,8 @@ fn address(instance: &PersistentInstance) -> (&str, i32) {
     (instance.host.ip(), instance.host.port())
 }
 
-/// Both are sorted by address. A change of the service's clusters changes all of its instances.
+/// Computes the check changes between two entries, whose instances are sorted by address. A change
+/// of the service's clusters affects all of its instances.
 fn differences(old: Option<&Entry>, new: Option<&Entry>) -> Vec<CheckChange> {
     let instances = |entry: Option<&Entry>| -> Vec<Arc<PersistentInstance>> {
         entry.map(|entry| entry.instances.to_vec()).unwrap_or_default()

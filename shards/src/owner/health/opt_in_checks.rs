@@ -1,8 +1,9 @@
 //! Ephemeral instances that opt in to gRPC health checks (`health-checks.md`, "gRPC health
 //! checks").
 //!
-//! The node of their client checks them; other nodes get the result with the publication. An
-//! instance that fails is hidden, not removed: its client would not register it again.
+//! The node that serves the client runs the checks; other nodes get the result with the
+//! publication. A failing instance is hidden instead of removed, because its client would not
+//! register it again.
 
 use crate::health::probe::Probe;
 use crate::key::{ClientKey, ServiceKey};
@@ -30,7 +31,6 @@ fn checked_addresses(service: &Service, publisher: ClientKey) -> Vec<Address> {
     hosts.map(|host| (host.ip().into(), host.port())).collect()
 }
 
-/// Whether a local client's publication has instances that have opted in.
 pub fn opts_in(publisher: ClientKey, publication: &Publication) -> bool {
     is_local(publisher) && publication.hosts().iter().any(|host| host.opts_in_to_checks())
 }
@@ -39,7 +39,7 @@ fn is_local(publisher: ClientKey) -> bool {
     !matches!(publisher, ClientKey::Remote { .. })
 }
 
-/// Whether any local client has an instance at this address that has opted in.
+/// Returns true if any local client has an opted-in instance at this address.
 fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
     let is_match = |host: &Host| host.opts_in_to_checks() && host.is_at(ip, port);
     let mut all = service.publishers.iter_from(0);

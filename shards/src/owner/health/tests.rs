@@ -127,7 +127,7 @@ fn probe_results_take_effect_only_through_raft_log() {
     assert_eq!(check.to, "10.0.0.1:80".parse().unwrap());
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.health(), [true]);
-    // The next turn proposes it, and starts the probes that are due as usual.
+    // The next turn proposes the health change.
     let mut effects = Effects::default();
     assert!(fixture.owner.check(fixture.now, &mut effects));
     assert_eq!((fixture.apply_proposals(), fixture.health()), (1, vec![false]));
@@ -173,7 +173,7 @@ fn cluster_settings_select_the_probe() {
     assert!(
         matches!(&check.probe, Probe::Query(query) if (&*query.user, &*query.command) == ("me", "select 1"))
     );
-    // A checker that older versions accepted.
+    // Older versions accepted this checker, which has no command.
     fixture.cluster(r#"{"type":"MYSQL","user":"me"}"#);
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.next_probes(60_000), []);

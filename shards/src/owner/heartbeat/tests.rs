@@ -44,7 +44,7 @@ impl Fixture {
 }
 
 #[test]
-fn missed_heartbeats_mark_unhealthy_then_remove_never_early() {
+fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
     let custom = Timeouts { interval: 1_000, timeout: 3_000, delete: 6_000 };
     let eager = Timeouts { interval: 1_000, timeout: 9_000, delete: 4_000 };
     let long = Timeouts { interval: 5_000, timeout: 60_000, delete: 90_000 };
@@ -88,7 +88,7 @@ fn heartbeats_keep_alive_and_restore_health() {
 }
 
 #[test]
-fn shorter_timeouts_apply_immediately_and_removed_record_never_fires() {
+fn shorter_timeouts_apply_at_once_and_removal_cancels_the_timer() {
     let mut bench = Fixture::new();
     let service = bench.service("s");
     let first = bench.insert(service, 80, DEFAULT, 0);

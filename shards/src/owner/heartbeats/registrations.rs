@@ -70,8 +70,8 @@ impl Heartbeats {
         self.registration_at(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
     }
 
-    /// A registration at this time or just after, to avoid a collision with another address (one in
-    /// a million).
+    /// Creates a registration at `at_ms`, or just after if that collides with another address (one
+    /// chance in a million).
     pub(super) fn registration_at(
         &self,
         cx: &Context<'_>,
@@ -89,9 +89,9 @@ impl Heartbeats {
         all.find(is_free).expect("more times than instances")
     }
 
-    /// A heartbeat instance that another node last owned, and the registration with which this node
-    /// takes it over. Its client need not register again: old Java clients would resend their first
-    /// data and lose later updates.
+    /// Finds a heartbeat instance that another node last owned, and creates the registration with
+    /// which this node takes it over. The client is not made to register again, because old Java
+    /// clients would resend their first data and lose later updates.
     pub(super) fn find_remote_instance(
         &self,
         cx: &Context<'_>,
@@ -105,7 +105,8 @@ impl Heartbeats {
         let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match latest {
-            // Just after the registration that it copies, and before the client's next one.
+            // Order the takeover just after the registration that it copies, and before the
+            // client's next one.
             Some(latest) => self.registration_at(cx, latest.at_ms() + 1, key, ip, port),
             None => self.new_registration(cx, key, ip, port),
         };
@@ -121,8 +122,8 @@ impl Heartbeats {
         }
     }
 
-    /// Whether a remote client's registration is the latest one known for its address. If so, the
-    /// caller removes earlier ones with [`Self::replace_earlier`].
+    /// Returns true if a remote client's registration is the latest one known for its address. The
+    /// caller then removes earlier ones with [`Self::replace_earlier`].
     pub fn is_latest(
         &mut self,
         cx: &mut Context<'_>,
@@ -145,7 +146,8 @@ impl Heartbeats {
         if let Some(at) = self.table.find(id, ip, port)
             && self.table.registered(at) > registration
         {
-            // It may have been registered again unchanged, which peers do not know.
+            // The local registration is later, but peers may not know it: unchanged registrations
+            // are not replicated.
             self.rename(cx, id, at);
             return false;
         }
@@ -153,7 +155,7 @@ impl Heartbeats {
         if service.publishers.get(client).is_some() {
             return true;
         }
-        // A copy that no node owns will expire, so it must not keep out an equal instance.
+        // A copy that no node owns will expire, so it must not block an equal instance.
         let is_copy =
             |other: ClientKey, other_host: &Host| other.is_from(Peer::MOVING) && other_host == host;
         let mut existing = registrations(service, ip, port);
@@ -161,7 +163,7 @@ impl Heartbeats {
             .all(|(at, other, other_host)| at <= Some(registration) || is_copy(other, other_host))
     }
 
-    /// A client has registered: removes earlier registrations of its address.
+    /// Removes the earlier registrations of a newly registered client's address.
     pub fn replace_earlier(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some(service) = cx.services.peek(id).filter(|_| cx.services.exchange().is_some())
         else {
@@ -221,8 +223,8 @@ impl Heartbeats {
         }
     }
 
-    /// An instance has missed its heartbeats: sends a tombstone, so that peers do not assume it
-    /// moved.
+    /// Sends a tombstone for an instance that missed its heartbeats, so that peers do not assume
+    /// that it moved.
     pub(super) fn send_tombstone(
         &mut self,
         cx: &mut Context<'_>,
@@ -238,8 +240,8 @@ impl Heartbeats {
         }
     }
 
-    /// A peer has dropped an instance of one of its clients. Without a tombstone the client has
-    /// moved, so the instance stays listed until its new node reports it.
+    /// Handles a peer's removal of an instance. Without a tombstone, an HTTP client has moved, so
+    /// its instance stays listed until its new node reports it.
     pub fn on_peer_removal(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some(service) = cx.services.peek(id) else { return };
         let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
@@ -249,7 +251,8 @@ impl Heartbeats {
         };
         let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
         let Some((version, _)) = service.publishers.versioned(client) else { return };
-        // In a large service it would not be found when its new node reports it.
+        // Large services are not searched, so the retained instance could not be replaced when its
+        // new node reports it.
         let is_large = service.publishers.len() > REPLACED_SEARCHED_MAX;
         let has_room = cx.services.exchange().is_some() && self.tombstones.has_capacity();
         if is_large || !has_room || service.publishers.get(moving).is_some() {

@@ -24,7 +24,7 @@ impl Pollers {
         filter: &Filter,
         poller: Poller,
     ) {
-        // The client polls anyway.
+        // Over budget, the client gets no UDP pushes and relies on polling.
         if cx.env.tables.budget().admit_watches(0, 1).is_err() {
             return;
         }
@@ -100,8 +100,8 @@ impl Pollers {
     }
 }
 
-/// Whether a polling client may read a service. Checked for each datagram, since permissions can
-/// change between two polls.
+/// Returns true if a polling client may read the service. Checked for each datagram, since
+/// permissions can change between two polls.
 fn may_read(tables: &Tables, user: Option<&Subject>, service: &Service) -> bool {
     let Some(user) = user else { return true };
     tables.identities().load().decide(user, Action::Read, &for_service(&service.key)).is_ok()

@@ -111,7 +111,7 @@ fn early_change_replaces_the_repeated_response() {
 }
 
 #[test]
-fn a_newer_state_waits_for_the_ack_half_a_second_at_most() {
+fn newer_state_waits_at_most_500_ms_for_the_ack() {
     let mut bench = Fixture::new();
     let at = bench.poller();
     let first = bench.send();
@@ -125,8 +125,7 @@ fn a_newer_state_waits_for_the_ack_half_a_second_at_most() {
     assert!(sent.len() == 1 && (500..=520).contains(&sent[0]), "{sent:?}");
 }
 
-/// For any interval between changes: otherwise an attacker could use the server to flood an
-/// address.
+/// Without this limit, an attacker could use the server to flood an address.
 #[test]
 fn unacknowledged_limit_holds_at_any_change_rate() {
     for every_ms in [50, 499, 500, 501, 600, 2_000, 9_999] {

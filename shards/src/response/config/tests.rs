@@ -87,7 +87,7 @@ fn pushes_round_trip() {
 /// As recorded from Java 3.1.1: `{"syncType":"FINISH…","totalBatch":0,"currentBatch":0}`, without
 /// contexts.
 #[test]
-fn the_end_of_a_synchronisation_has_no_contexts() {
+fn final_fuzzy_sync_message_has_no_contexts() {
     let contexts = [(key("public"), NameChange::Added)];
     let sync = |kind, contexts, batch| FuzzySync {
         kind,

@@ -159,7 +159,7 @@ fn oversized_page_is_rejected() {
 }
 
 #[test]
-fn the_legacy_spelling_copies_no_instances_and_changes_no_user_data() {
+fn legacy_all_ips_rewrite_shares_instances_and_keeps_user_data() {
     let hyperf = Quirks::new("Nacos-Hyperf-Client:v3.1");
     let info = Bytes::from(r#"{"hosts":[{"metadata":{"allIps":"x"}}],"allIps":false}"#.to_owned());
     for body in [query(info.clone()), subscribe(info.clone()), notify(1, info.clone())] {

@@ -16,16 +16,16 @@ const HEALTH_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct Client {
-    /// The node it always connects to, if it only watches.
+    /// Set for a watch-only client: the node that it always connects to.
     pub watches: Option<usize>,
     pub sdk: Sdk,
-    /// Whether it is opening a connection that will replace the current one.
+    /// True while the client opens a connection that will replace the current one.
     pub is_switching: bool,
-    /// Until then it does not register again.
+    /// The client does not register again before this time.
     redo_ms: u64,
     pub at: Option<NodeRun>,
     pub online: Option<Session>,
-    /// Differs for each connection.
+    /// Unique number of the current connection.
     pub session: u64,
     last_call_ms: u64,
     pub desired: BTreeMap<ServiceKey, Instance>,
@@ -34,8 +34,8 @@ pub struct Client {
     confirmed: BTreeMap<ServiceKey, String>,
     /// The last list of each service that has arrived, on any node.
     arrived: BTreeMap<ServiceKey, List>,
-    /// What its listeners last received. As in Java, they are not notified of a list with a lower
-    /// revision than the previous one.
+    /// The hosts that the client's listeners last received. As in Java, listeners are not notified
+    /// of a list with a lower revision than the previous one.
     pub notified: BTreeMap<ServiceKey, BTreeSet<String>>,
 }
 
@@ -152,7 +152,7 @@ impl World {
         }
     }
 
-    /// A client without a connection looks for a node that serves.
+    /// Connects a disconnected client to a serving node, or retries later.
     pub(super) fn connect(&mut self, client: usize) {
         if self.clients[client].online.is_some() || self.clients[client].is_switching {
             return;
@@ -219,7 +219,7 @@ impl World {
         }
     }
 
-    /// A client has lost its connection.
+    /// Handles the loss of a client's connection, and schedules its reconnect.
     pub(super) fn on_connection_lost(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
         let state = &mut self.clients[client];
@@ -230,7 +230,7 @@ impl World {
         }
     }
 
-    /// A message arrives at a client.
+    /// Delivers a message to a client.
     pub(super) fn deliver(
         &mut self,
         client: usize,

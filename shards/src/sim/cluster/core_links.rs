@@ -22,14 +22,14 @@ pub struct Connection {
     to: NodeRun,
 }
 
-/// What arrives at one end of a connection.
+/// A packet that arrives at one end of a core link.
 #[derive(Debug, Clone)]
 pub enum Packet {
-    /// This and the next two arrive at the receiver.
+    /// `Request`, `Message` and `Ended` arrive at the link's receiver.
     Request,
     Message(Bytes),
     Ended,
-    /// This and the rest arrive at the sender.
+    /// `Accepted`, `Rejected`, `Response` and `Broken` arrive at the link's sender.
     Accepted,
     Rejected,
     Response(Bytes),
@@ -68,8 +68,8 @@ impl World {
         }
     }
 
-    /// A lost packet breaks its connection. A message may still arrive, when the next connection is
-    /// in use.
+    /// Sends a packet, or loses it, which breaks the connection. A lost message may still arrive
+    /// late, when the next connection is in use.
     fn transmit(&mut self, connection: Connection, packet: Packet) {
         let (now_ms, Connection { from, to, slots, .. }) = (self.clock.now_ms, connection);
         let (source, target) = if packet.is_for_receiver() { (from, to) } else { (to, from) };
@@ -96,7 +96,7 @@ impl World {
         self.clock.at(at_ms, Event::Packet { at, connection, packet });
     }
 
-    /// The process that a packet was sent to has exited.
+    /// Handles a packet whose target process has exited.
     pub(super) fn reset_link(&mut self, connection: Connection, packet: &Packet) {
         match packet {
             Packet::Request => self.transmit(connection, Packet::Rejected),
@@ -153,7 +153,7 @@ impl World {
         self.request(host, Requester::Link { connection, core, request: Request::Link(request) });
     }
 
-    /// A core has replied to the task of a link.
+    /// Handles a core's reply to the task of a link.
     pub(super) fn link_replied(&mut self, at: NodeRun, connection: Connection, reply: LinkReply) {
         let packet = match (reply, at == connection.from) {
             (LinkReply::Send(message), true) => Packet::Message(message),
@@ -166,7 +166,7 @@ impl World {
     }
 }
 
-/// For the trace of a replay.
+/// Formats a packet for the trace of a replay.
 fn describe(packet: &Packet) -> String {
     match packet {
         Packet::Message(message) => super::rpc::describe(message),

@@ -54,7 +54,7 @@ pub enum Event {
         call: u64,
         request: PeerRequest,
     },
-    /// Something arrives on a core link.
+    /// A packet arrives on a core link.
     Packet {
         at: NodeRun,
         connection: Connection,
@@ -116,7 +116,7 @@ pub enum PeerRequest {
 #[derive(Debug)]
 pub enum Reply {
     PeerIdentity(PeerIdentity),
-    /// With the incarnation of the responding node.
+    /// The response to changes, with the incarnation of the responding node.
     Changes(Bytes, u64),
     Call(Bytes),
 }
@@ -130,7 +130,7 @@ pub enum AwaitedResponse {
 }
 
 impl Event {
-    /// The run of a node that it is for.
+    /// The node run that the event is for.
     pub fn at(&self) -> Option<NodeRun> {
         match self {
             Event::Turn { at, .. }

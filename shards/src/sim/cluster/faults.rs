@@ -25,29 +25,30 @@ pub struct Faults {
     /// The clocks of all nodes agree. Otherwise only nodes that are in contact can order two
     /// registrations.
     pub clocks_agree: bool,
-    /// Faults leave time for clients to reconnect. Then no list may become empty.
+    /// True if faults leave clients time to reconnect, in which case no list may become empty.
     pub is_calm: bool,
-    /// When the cluster version rises to that of core links: before the run, during it, or never.
+    /// The time at which the cluster version enables core links: before the run, during it, or
+    /// never.
     pub links_from_ms: u64,
 }
 
-/// What happens to a node or its links.
+/// A fault injected into a node or its links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// It is killed, and started again after this time.
+    /// The node is killed, and restarted after `down_ms`.
     Kill { down_ms: u64 },
-    /// It is stopped gracefully, and started again.
+    /// The node is stopped gracefully, and restarted.
     Stop,
-    /// It redirects its clients.
+    /// The node redirects its clients.
     Redirect,
-    /// It does not run for this time.
+    /// The node's process stalls for `ms`.
     Stall { ms: u64 },
-    /// For this time its outgoing messages to other nodes are dropped, or its incoming ones, or
-    /// both.
+    /// The node's outgoing messages to other nodes, its incoming ones, or both are dropped for
+    /// `ms`.
     Cut { sends: bool, receives: bool, ms: u64 },
-    /// For this time its core links that carry this slot are cut; everything else works.
+    /// The node's core links that carry `slot` are cut for `ms`; everything else works.
     CutLinks { slot: u16, ms: u64 },
-    /// Its clock is corrected by this time.
+    /// The node's clock jumps ahead by `ms`.
     Jump { ms: u64 },
     /// All nodes are killed.
     KillAll,

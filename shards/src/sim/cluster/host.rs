@@ -15,7 +15,7 @@ pub struct Host {
     /// The `instances` file of the last run.
     pub file: Vec<Items>,
     revision: u64,
-    /// How far its clock is ahead, ms.
+    /// Offset of the host's wall clock.
     pub ahead_ms: u64,
     /// The node does not run until this time.
     pub stalled_until_ms: u64,
@@ -34,7 +34,7 @@ impl Host {
         }
     }
 
-    /// Where the node of a host listens for others.
+    /// The peer address of a host's node.
     pub fn address(number: usize) -> String {
         format!("host-{number}")
     }
@@ -46,7 +46,7 @@ impl Host {
         self.node.insert(node)
     }
 
-    /// The node crashes.
+    /// Crashes the node, and returns it.
     pub fn end(&mut self, random: &mut Random) -> Option<Node> {
         let node = self.node.take()?;
         let served = node.servers.iter().map(|server| server.shard.highest_revision()).max();

@@ -24,23 +24,24 @@ const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7
 pub struct HttpClient {
     pub service: ServiceKey,
     pub instance: Instance,
-    /// The host to which it sends its calls until one fails, as the Python SDK does.
+    /// The host that gets all calls until one fails, as with the Python SDK.
     pub preferred_host: Option<usize>,
-    /// Whether it wants to be registered, and whether it is, according to the last response.
+    /// `is_wanted` is the client's desired state; `is_registered` is its state according to the
+    /// last response.
     pub is_wanted: bool,
     pub is_registered: bool,
     /// The instance that a node has confirmed.
     confirmed: Option<String>,
     call: u64,
-    /// The host of its last call, and how many other hosts it has tried with that call.
+    /// The host of the last call, and the number of other hosts tried for that call.
     attempt: (usize, usize),
     /// The last call got a response.
     has_response: bool,
-    /// How often it has changed its instance.
+    /// The number of times that the client has changed its instance.
     changes: usize,
-    /// It does not change its instance before this time.
+    /// The client does not change its instance before this time.
     settles_ms: u64,
-    /// By this time all nodes know its last registration.
+    /// The time by which all nodes know the client's last registration.
     pub known_ms: u64,
 }
 
@@ -73,7 +74,7 @@ impl HttpClient {
         }
     }
 
-    /// Its next call; `None` if it has nothing to send.
+    /// The client's next call; `None` if it has nothing to send.
     fn next(&self) -> Option<Call> {
         let name = Name {
             namespace: self.service.namespace().to_owned(),
@@ -128,7 +129,8 @@ impl World {
         state.call += 1;
         state.has_response = false;
         let number = state.call;
-        // Nodes cannot tell a client that has used only one of them from one that always will.
+        // Rotate through the nodes after healing: nodes cannot distinguish a client that has used
+        // only one of them so far from one that always will.
         let rotating = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
         let preferred = state.preferred_host.or(rotating).filter(|host| serving.contains(host));
         let host = preferred.unwrap_or_else(|| self.random.pick(&serving));
@@ -169,7 +171,7 @@ impl World {
         }
         match result {
             CallResult::Done => state.is_registered = state.is_wanted,
-            // All nodes may have dropped it.
+            // All nodes may have dropped the instance.
             CallResult::UnknownInstance => state.is_registered = false,
             CallResult::Heartbeat { .. } => {}
             // A forwarded call may still be executed.

@@ -12,19 +12,19 @@ pub const PEER_TIMEOUT_MS: u64 = 3_000;
 pub struct Link {
     /// The connection in use; 0 if there is none.
     pub connection: u64,
-    /// The run of the other node that has accepted it.
+    /// The incarnation of the node that accepted the connection.
     incarnation: u64,
     /// Nothing arrives until this time.
     pub cut_until_ms: u64,
     /// Like `cut_until_ms`, but only for the core links that carry any of these slots.
     pub cut_slots: Option<(SlotRange, u64)>,
-    /// When the last message in flight arrives.
+    /// Arrival time of the last message in flight.
     last_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendOutcome {
-    /// It arrives then.
+    /// The message arrives at `at_ms`.
     Arrives { at_ms: u64 },
     /// The sender detects the broken connection at `detected_ms`; the message arrives late, if at
     /// all.
@@ -70,7 +70,8 @@ impl Link {
         self.connection = 0;
         let detected_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
         let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * PEER_TIMEOUT_MS);
-        // By then the receiver has given up the connection too.
+        // A message later than this is dropped, because the receiver has also given up the
+        // connection by then.
         let is_delivered = random.percent(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
         SendOutcome::Lost { detected_ms, late_ms: is_delivered.then_some(late_ms) }
     }

@@ -10,7 +10,7 @@ use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
 
-/// By then the nodes have started and all providers are listed, ms.
+/// Time allowed for the nodes to start and list all providers.
 const SETUP_MS: u64 = 12_000;
 
 /// Interval of the restarts of a rolling restart, ms.
@@ -34,7 +34,7 @@ impl World {
             let pause_ms = self.random.between(1_000, 20_000);
             self.pause(pause_ms)?;
         }
-        // What was retained for clients that have ended expires.
+        // Wait until the instances retained for departed clients have expired.
         let until_ms = self.clock.now_ms + SLOW_REDO_MS + 30_000;
         while let Err(text) = self.verify() {
             if self.clock.now_ms >= until_ms {
@@ -134,7 +134,7 @@ impl World {
         self.run_until(self.clock.now_ms + ms)
     }
 
-    /// A node redirects all of its clients, as an unready node does.
+    /// Makes a node redirect all of its clients, as an unready node does.
     pub(super) fn redirect(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.serves()) else { return };

@@ -31,13 +31,13 @@ const QUEUE_MS_MAX: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// It reads the instances of its last run.
+    /// The node loads the instances of its last run.
     Loading,
-    /// It waits for the initial sync from its peers, since this time.
+    /// The node has been waiting for the initial sync from its peers since `since_ms`.
     Syncing {
         since_ms: u64,
     },
-    /// It drops the instances of its last run.
+    /// The node drops the instances of its last run.
     Clearing,
     Serving,
     Stopping,
@@ -62,9 +62,9 @@ pub enum Requester {
 #[derive(Debug, Default)]
 pub struct FileTask {
     pub steps: VecDeque<(Core, Request)>,
-    /// What is read for the file.
+    /// The pages read for the `instances` file.
     pub pages: Vec<Items>,
-    /// Whether the file is being written.
+    /// True if the task writes the file.
     pub writes: bool,
     /// Publications of the last run that a sweep has kept.
     kept: u32,
@@ -73,7 +73,7 @@ pub struct FileTask {
 pub struct Node {
     pub run: Run,
     began_ms: u64,
-    /// How far its clock is ahead.
+    /// Offset of the node's wall clock.
     pub ahead_ms: u64,
     pub map: CoreMap,
     pub servers: Vec<Server>,
@@ -82,10 +82,10 @@ pub struct Node {
     pub assessment: Assessment,
     pub uses_links: bool,
     pub phase: Phase,
-    /// The expiry of the instances of its last run, while it lists some.
+    /// The expiry state of the last run's instances, while any are still listed.
     pub last_run: Option<Departure>,
     pub serving_since_ms: u64,
-    /// The scope of the current or last purge of those instances.
+    /// The scope of the current or latest purge of the last run's instances.
     cleared: PurgeScope,
     pub requesters: BTreeMap<u32, Requester>,
     last_ticket: u32,
@@ -95,7 +95,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// `revision`: the highest one that the last run may have served.
+    /// Creates a node. `revision` is the highest one that its last run may have served.
     pub fn new(
         run: Run,
         cores: u16,
@@ -227,7 +227,7 @@ impl Node {
         }
     }
 
-    /// A core has replied. Returns the task if it is complete.
+    /// Handles a core's reply to the file task. Returns the task if it is complete.
     pub fn file_task_replied(&mut self, core: Core, reply: Reply, now_ms: u64) -> Option<FileTask> {
         let task = self.file_task.as_mut()?;
         match reply {

@@ -12,15 +12,14 @@ use crate::sim::cluster::world::World;
 use crate::sim::server::Input;
 use std::collections::BTreeSet;
 
-/// By then nodes no longer list instances retained from their last runs, ms.
+/// Time after healing by which nodes no longer list instances retained from their last runs.
 const REST_MS: u64 = 16_000;
 
-/// By then all nodes are up, what nodes and clients have left behind is dropped, and digests were
-/// compared, ms.
+/// Time after healing by which all nodes must be up, stale instances dropped, and digests compared.
 const REST_MS_MAX: u64 = 80_000;
 const RECHECK_MS: u64 = 5_000;
 
-/// By then the nodes have started, and clients have registered, ms.
+/// Time allowed for the nodes to start and the clients to register before the first fault.
 const FIRST_MS: u64 = 4_000;
 
 /// How long a change may take to reach all watchers while nothing fails, ms. Less than the interval
@@ -33,7 +32,7 @@ const DRAIN_MS: u64 = 3_500;
 /// How long a client may take to notice that its host has vanished, ms.
 const NOTICED_MS_MAX: u64 = 6_000;
 
-/// Nodes compare digests in this time after a fault, and repair what differs, ms.
+/// Time after a fault within which nodes compare digests and repair differences.
 const REPAIRED_MS: u64 = 10_000;
 
 /// Changes that a node received within this time may not be in its file yet, ms.
@@ -219,7 +218,7 @@ impl World {
         self.run_peer_actions(host);
     }
 
-    /// A node that was stopped ends, and is started again.
+    /// Ends the process of a gracefully stopped node, and schedules its restart.
     pub(super) fn stopped(&mut self, host: usize) {
         self.kill(host);
         let down_ms = self.random.below(2_000);

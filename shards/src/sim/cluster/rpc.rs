@@ -11,7 +11,8 @@ use crate::sim::cluster::links::{PEER_TIMEOUT_MS, SendOutcome};
 use crate::sim::cluster::world::{Pending, World};
 use bytes::Bytes;
 
-/// How long a node may take to respond, ms; less for calls of HTTP clients.
+/// Timeout of calls between nodes. Forwarded calls of HTTP clients use the shorter
+/// [`CALL_TIMEOUT_MS`].
 const TIMEOUT_MS: u64 = 5_000;
 const CALL_TIMEOUT_MS: u64 = 2_000;
 
@@ -72,7 +73,7 @@ impl World {
         }
     }
 
-    /// A request of another node arrives.
+    /// Handles a request from another node.
     pub(super) fn arrive(&mut self, at: NodeRun, from: &Caller, call: u64, request: PeerRequest) {
         let now_ms = self.clock.now_ms;
         if let PeerRequest::Changes(message) = &request {

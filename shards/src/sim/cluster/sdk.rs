@@ -31,7 +31,7 @@ impl Sdk {
         }
     }
 
-    /// When a client that has reconnected now registers again.
+    /// Returns the time at which a client that reconnected at `now_ms` registers again.
     pub fn redo_at_ms(self, client: usize, now_ms: u64) -> u64 {
         let period_ms = match self {
             Self::Prompt => return now_ms,
@@ -44,7 +44,7 @@ impl Sdk {
 }
 
 impl World {
-    /// A client has acknowledged a redirect.
+    /// Applies a client's reaction to a redirect.
     pub(super) fn redirected(&mut self, client: usize) {
         match self.clients[client].sdk {
             Sdk::Prompt => self.disconnect(client),
@@ -53,7 +53,7 @@ impl World {
         }
     }
 
-    /// A client's task registers its instances again.
+    /// Runs a client's redo task, which registers its instances again.
     pub(super) fn redo(&mut self, client: usize) {
         self.send_requests(client);
         let of = &self.clients[client];
@@ -75,7 +75,7 @@ impl World {
         self.clock.at(at_ms, Event::Switch(client));
     }
 
-    /// A client has opened its new connection.
+    /// Replaces a client's connection by its new one.
     pub(super) fn switch(&mut self, client: usize) {
         self.clients[client].is_switching = false;
         let was_closed = self.clients[client].online.is_none();

@@ -10,13 +10,13 @@ const LOST_MS: u64 = 12_000;
 /// An instance of a client with a connection. Its address is unique in the run.
 #[derive(Debug, Default)]
 struct InstanceHistory {
-    /// The time from which every node must list it.
+    /// The time from which every node must list the instance.
     since_ms: Option<u64>,
-    /// When its client has lost its node.
+    /// The time at which the instance's client lost its node.
     lost_ms: Option<u64>,
-    /// Its client no longer publishes it.
+    /// True if the client no longer publishes the instance.
     is_withdrawn: bool,
-    /// When no older message about it can still be in flight.
+    /// The time after which no message from before the removal can still be in flight.
     removed_ms: Option<u64>,
 }
 
@@ -32,7 +32,8 @@ impl InstanceHistory {
 /// All instances by their texts, and the last list of each service that each host has served.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// An instance that a host has listed must stay listed and healthy while its client wants it.
+    /// If set, an instance that a host has listed must stay listed and healthy while its client
+    /// publishes it.
     pub is_strict: bool,
     histories: BTreeMap<String, InstanceHistory>,
     served: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
@@ -47,7 +48,7 @@ pub struct Oracle {
 type RunConn = (u64, ConnKey);
 
 impl Oracle {
-    /// A node has confirmed a registration. `spread_ms`: how long the others need to know.
+    /// Records a confirmed registration, which the other nodes must know within `spread_ms`.
     pub fn registered(&mut self, text: &str, now_ms: u64, spread_ms: u64) {
         let history = self.histories.entry(text.to_owned()).or_default();
         let was_lost = history.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOST_MS);
@@ -56,7 +57,7 @@ impl Oracle {
         }
     }
 
-    /// The client has lost its node, and with it what was not replicated yet.
+    /// Records that the instance's client lost its node, including any unreplicated registration.
     pub fn lost(&mut self, text: &str, now_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             history.lost_ms = history.lost_ms.or(Some(now_ms));
@@ -64,26 +65,27 @@ impl Oracle {
         }
     }
 
-    /// All nodes have crashed: their last changes may not be in their files.
+    /// Records a crash of all nodes, whose files may lack the changes of the last `unsaved_ms`.
     pub fn all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
         for history in self.histories.values_mut() {
             history.since_ms = history.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
         }
     }
 
-    /// The client no longer publishes it. No node may have confirmed that yet.
+    /// Records that the client no longer publishes the instance, even if no node has confirmed that
+    /// yet.
     pub fn withdrawn(&mut self, text: &str) {
         self.histories.entry(text.to_owned()).or_default().is_withdrawn = true;
     }
 
-    /// A node has confirmed the removal. `lag_ms`: messages in flight arrive within this time.
+    /// Records a confirmed removal. Messages in flight arrive within `lag_ms`.
     pub fn removed(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             (history.is_withdrawn, history.removed_ms) = (true, Some(now_ms + lag_ms));
         }
     }
 
-    /// Checks a list that a node serves. `is_calm`: it must not lack live instances.
+    /// Checks a list that a node serves. With `is_calm`, the list must not lack live instances.
     pub fn verify_list(
         &mut self,
         (host, conn): (usize, RunConn),

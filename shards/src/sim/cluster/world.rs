@@ -1,4 +1,4 @@
-//! The run itself: the event loop, the nodes' turns, and their effects.
+//! The event loop of a cluster run: the nodes' turns and their effects.
 
 use crate::distro::peers::{InstanceSync, PeerAction};
 use crate::distro::{PurgeScope, Reply};
@@ -49,7 +49,7 @@ pub struct World {
     pub faults: Faults,
     pub clock: Clock<Event>,
     pub hosts: Vec<Host>,
-    /// By sender, then by receiver.
+    /// The links, indexed by sender and then by receiver.
     pub links: Vec<Vec<Link>>,
     pub connections: u64,
     pub calls: BTreeMap<u64, Pending>,
@@ -66,7 +66,7 @@ pub struct World {
     pub(super) healed: bool,
     pub(super) sessions: u64,
     pub(super) ports: u16,
-    /// Until then a fault may keep nodes from replicating all changes.
+    /// Until this time, a fault may keep nodes from replicating all changes.
     pub(super) disrupted_until_ms: u64,
     incarnations: u64,
     verbose: bool,
@@ -222,7 +222,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return Ok(()) };
         let server = &mut node.servers[usize::from(core.0)];
-        // Another turn may have come before this one.
+        // Skip this event if an earlier turn has superseded it.
         if server.turn_ms.is_none_or(|planned| planned > now_ms) {
             return Ok(());
         }
@@ -415,7 +415,7 @@ impl World {
         self.schedule_turns(host);
     }
 
-    /// The instances of the last run are loaded: begins the initial sync with the peers.
+    /// Begins the initial sync with the peers, once the instances of the last run are loaded.
     fn start_sync(&mut self, host: usize) {
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let others: Vec<String> = others.map(Host::address).collect();

@@ -156,7 +156,7 @@ fn edits_are_checked_as_registrations_are() {
     }
 }
 
-/// `http-api.md` 3.5.
+/// The minimum versions are specified in `http-api.md` 3.5.
 #[test]
 fn datagram_support_depends_on_agent() {
     for (agent, expected) in [

@@ -42,7 +42,7 @@ fn query_returns_published_content() {
     assert_eq!(centre.bench.home.cx.env.counters.configs.queries, 6);
 }
 
-/// `config.md` 4.2.
+/// Gray variant selection is specified in `config.md` 4.2.
 #[test]
 fn gray_variants_reach_only_matching_clients() {
     let mut centre = fixture();
@@ -89,7 +89,7 @@ fn publish_response_waits_for_the_raft_core() {
 
 /// SDKs delete their copy when a `ConfigQueryResponse` has error code 300.
 #[test]
-fn requests_fail_as_starting_until_log_is_replayed() {
+fn config_requests_are_rejected_until_log_is_replayed() {
     let mut centre = ConfigFixture::starting(Settings::default());
     let conn = centre.client(1);
     for kind in [
@@ -150,7 +150,6 @@ fn commit_error_is_returned_with_its_reason() {
     }
 }
 
-/// `config.md` 5.
 #[test]
 fn listen_returns_configs_whose_md5_differs() {
     let mut centre = fixture();

@@ -74,7 +74,8 @@ impl ClientQueries {
             && *connection.client_ip_text() == *query.client_ip
     }
 
-    /// Handles a client's response. Dropped if it is too long, or if no query waits for it.
+    /// Records a client's metrics response. The response is dropped if it is too long or matches no
+    /// pending query.
     pub(crate) fn on_client_metrics(
         &mut self,
         cx: &mut Context,

@@ -1,4 +1,4 @@
-//! Which long-polling clients were notified of a recent change, and which have polled again.
+//! Tracks which long-polling clients were notified of a recent change, and which have polled again.
 //!
 //! Only a client's next poll shows that it has the new content. That poll may reach another core or
 //! node, and nothing identifies the client but its address and tag. So each core only counts, and
@@ -15,7 +15,6 @@ use crate::message::inspection::PollReceipt;
 use ahash::RandomState;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-/// What happened to a poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PollEvent {
     CompletedImmediately,
@@ -27,14 +26,14 @@ pub(super) enum PollEvent {
     Disconnected,
 }
 
-/// The polls of one address and tag since one change.
+/// Poll counters of one client address and tag since a config change.
 #[derive(Debug, Clone, Default)]
 struct PollCounts {
     version: u64,
     notified: u32,
     has_outdated_poll: bool,
-    /// Polls with the current content that are held, and the highest such number. A client's
-    /// consecutive polls count once.
+    /// `held` counts the held polls with the current content, and `returned` is its maximum so far.
+    /// Consecutive polls of one client therefore count once.
     held: u32,
     returned: u32,
 }
@@ -66,7 +65,7 @@ pub struct Receipts {
 /// The variant that a client is served.
 struct ServedVariant {
     md5: Option<Md5>,
-    /// The same on all nodes.
+    /// The variant's modification time, which is the same on all nodes.
     version: u64,
 }
 
@@ -109,7 +108,8 @@ impl Receipts {
         }
     }
 
-    /// Evicts the oldest first: without the later poll, a notification would look unconfirmed.
+    /// Evicts the oldest changes first: evicting a later poll would make an earlier notification
+    /// look unconfirmed.
     fn enforce_limits(&mut self) {
         while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.entries > POLL_RECEIPTS_MAX {
             self.evicted += self.remove_oldest() as u64;
@@ -156,8 +156,8 @@ impl Receipts {
         self.enforce_limits();
     }
 
-    /// The counts of a config. `held` are its held polls, which may have arrived before this core
-    /// learned of the change, or may not have completed yet.
+    /// Returns the receipts of a config. `held` lists its held polls, which may have arrived before
+    /// this core learned of the change, or may not have completed yet.
     pub(super) fn read<'a>(
         &self,
         tables: &Tables,

@@ -94,7 +94,7 @@ impl Polls {
         self.held[poll].timer = wheel.insert(deadline, Timer::Poll(poll));
     }
 
-    /// A timer entry of a held poll expired.
+    /// Handles the timer of a held poll: completes the poll if its hold time has ended.
     pub(crate) fn due(
         &mut self,
         poll: u32,
@@ -134,7 +134,7 @@ impl Polls {
         self.links(poll).into_iter().filter_map(|link| self.current_change(link, tables)).collect()
     }
 
-    /// Marks the copies of a poll that differ from the tables.
+    /// Marks the configs of a poll as unverified if the client's copy differs from the tables.
     fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
         self.held[poll].is_urgent = is_urgent;
         for link in self.links(poll) {
@@ -145,7 +145,7 @@ impl Polls {
         }
     }
 
-    /// A round has verified the copies of a poll: responds if any of them still differs.
+    /// Marks a poll as verified after a round, and responds if any of its copies still differs.
     pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
         let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
         for link in self.links(poll) {

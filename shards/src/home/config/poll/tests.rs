@@ -154,7 +154,7 @@ fn poll_compares_with_the_clients_variant() {
 }
 
 #[test]
-fn many_polls_are_completed_in_slices() {
+fn poll_completions_are_limited_per_turn_and_none_is_missed() {
     let mut centre = fixture();
     let count = 2 * POLLS_PER_TURN_MAX as u32 + 10;
     for ticket in 0..count {
@@ -178,7 +178,7 @@ fn many_polls_are_completed_in_slices() {
 }
 
 #[test]
-fn polls_are_bounded() {
+fn polls_beyond_the_core_limit_are_rejected() {
     let mut centre = fixture();
     let status = |effects: &[Effect]| match effects {
         [Effect::ApiReply { result: CallResult::Rejected(refused), .. }] => refused.reason,
@@ -220,7 +220,7 @@ fn poll_is_rejected_until_log_is_replayed() {
 }
 
 #[test]
-fn probe_is_parsed_or_rejected_as_in_nacos() {
+fn listening_configs_parameter_is_parsed_as_in_nacos() {
     let rules = ConfigSettings::default();
     let items =
         parse_items("a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}c\u{2}g\u{2}\u{2} \u{1}", &rules);
@@ -267,7 +267,7 @@ fn listener_queries_include_held_polls() {
     assert_eq!(found(&centre, ListenerFilter::Client("192.0.2.3".into())), theirs);
 }
 
-/// The clients that were notified of each recent change, and those that returned.
+/// Returns, per recent change, the number of clients notified and of those that polled again.
 fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
     let home = &centre.bench.home;
     let all = home.listeners.polls.read_receipts(

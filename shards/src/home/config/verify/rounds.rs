@@ -18,12 +18,12 @@ use nacre_proto::text::Text;
 use std::collections::BTreeSet;
 
 impl ConfigListeners {
-    /// Whether a copy that differs from the tables could be newer than they are.
+    /// Returns true if a client's copy that differs from the tables could be newer than them.
     pub(crate) fn may_be_newer(&self, cx: &Context, copy: Option<Md5>) -> bool {
         cx.env.settings.configs_may_lag && copy.is_some()
     }
 
-    /// Queues a record, whose copies of these configs are unverified, for the next round.
+    /// Queues a record for the next verification round. `keys` are its unverified configs.
     pub(crate) fn verify_later(
         &mut self,
         cx: &mut Context,
@@ -38,7 +38,8 @@ impl ConfigListeners {
         cx.env.counters.configs.withheld += u64::from(verifier.is_stalled);
     }
 
-    /// Responds to a listen request after the next round. False if it cannot wait.
+    /// Defers the response to a listen request until after the next round. Returns false if it
+    /// cannot be deferred.
     pub(crate) fn defer_response(
         &mut self,
         cx: &mut Context,
@@ -156,7 +157,7 @@ impl ConfigListeners {
         verifier.covered_keys.clear();
     }
 
-    /// The timer of a round expired.
+    /// Marks the latest round as overdue when its timer expires; stalls if it is still in flight.
     pub(crate) fn round_due(&mut self, cx: &mut Context, round: u32) {
         if round == self.verifier.started as u32 {
             self.verifier.is_overdue = true;

@@ -101,7 +101,7 @@ fn polled(effects: &[Effect]) -> Option<Vec<&str>> {
 }
 
 #[test]
-fn starting_clients_and_ordinary_changes_need_no_round() {
+fn new_clients_and_ordinary_changes_need_no_verification() {
     let (mut node, conn) = node();
     assert_eq!(changed(&listen(&mut node, conn, &[("a", "")])), ["a"]);
     assert_eq!(polled(&poll(&mut node, Some(30_000), &[("a", "")])).unwrap(), ["a"]);
@@ -114,7 +114,7 @@ fn starting_clients_and_ordinary_changes_need_no_round() {
 }
 
 #[test]
-fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
+fn listen_response_waits_for_verification_and_uses_the_latest_state() {
     let (mut node, conn) = node();
     let effects = listen(&mut node, conn, &[("a", "v3"), ("deleted", "x")]);
     assert_eq!((effects.len(), requests(&effects).len()), (1, 1));
@@ -128,7 +128,7 @@ fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
 }
 
 #[test]
-fn round_requests_list_configs_until_confirmed() {
+fn verification_request_lists_each_config_until_it_is_confirmed() {
     let named = |effects: &[Effect]| {
         let [CoreRequest::ReadState { query, .. }] = requests(effects)[..] else { panic!() };
         let StateQuery::SyncConfigs(keys) = &**query else { panic!("{query:?}") };
@@ -149,7 +149,7 @@ fn round_requests_list_configs_until_confirmed() {
 }
 
 #[test]
-fn a_round_does_not_cover_requests_that_arrive_during_it() {
+fn verification_round_excludes_requests_that_arrive_during_it() {
     let (mut node, conn) = node();
     listen(&mut node, conn, &[("a", "v0")]);
     assert_eq!(listen(&mut node, conn, &[("b", "x")]), []);
@@ -203,7 +203,7 @@ fn a_long_poll_is_held_until_its_copies_are_verified() {
 }
 
 #[test]
-fn a_poll_that_must_not_be_held_waits_for_one_round_at_most() {
+fn immediate_poll_waits_for_at_most_one_verification_round() {
     let (mut node, _) = node();
     assert_eq!(polled(&poll(&mut node, None, &[("a", "v0")])), None);
     assert_eq!(polled(&end_round(&mut node, true)).unwrap(), ["a"]);
@@ -221,7 +221,7 @@ fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effec
 }
 
 #[test]
-fn a_fuzzy_watch_reports_deletions_only_after_a_round() {
+fn fuzzy_watch_reports_deletions_only_after_verification() {
     let (mut node, conn) = node();
     let known = ["a", "new", "deleted"].map(|name| format!("{name}+g+public"));
     assert_eq!(pushes(&watch(&mut node, conn, &known)), []);

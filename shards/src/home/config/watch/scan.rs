@@ -114,7 +114,7 @@ impl Scans {
         Ok(None)
     }
 
-    /// Whether the limits of the namespace and of the core allow this pattern.
+    /// Returns true if the pattern limits of the namespace and of the core allow this pattern.
     fn has_pattern_capacity(
         &self,
         cx: &Context,
@@ -180,8 +180,8 @@ impl Scans {
             return Ok(());
         }
         let Scan { waiter, watch, pattern, is_resync, matches: mut found, .. } = scan;
-        // Also drops configs that vanished during the scan: their own message may have been sent
-        // before.
+        // Drop configs that were deleted during the scan: their deletion may already have been
+        // pushed.
         found.retain(|key| {
             exists(&cx.env.config_tables, key)
                 && Configs::discloses(cx, slot, key, NameChange::Added)
@@ -242,7 +242,7 @@ impl Scans {
 }
 
 impl Connections {
-    /// Whether a config could belong to another user's private AI resource.
+    /// Returns true if the config could belong to another user's private AI resource.
     fn may_be_hidden(&self, slot: u32, key: &ConfigKey) -> bool {
         let name = key.name();
         self.has_user(slot) && !ConfigClass::from_key(name.group, name.data_id).is_user()

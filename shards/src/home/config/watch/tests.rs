@@ -94,7 +94,7 @@ fn created_and_deleted_names_are_pushed() {
     assert_eq!(change(&centre.publish("x1", "1")), [] as [String; 0]);
     // The first message was not acknowledged: the newer change replaces it.
     assert_eq!(change(&centre.remove("w1")), ["DELETE_CONFIG \"w1+g+public\""]);
-    // It is sent again without an ack.
+    // An unacknowledged message is resent.
     assert_eq!(change(&centre.bench.pass(5_100)), ["DELETE_CONFIG \"w1+g+public\""]);
 }
 

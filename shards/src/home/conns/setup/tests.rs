@@ -27,7 +27,7 @@ fn setup_is_acknowledged_only_if_it_has_abilities() {
 }
 
 #[test]
-fn while_starting_an_sdk_is_closed_and_others_are_not() {
+fn only_sdk_connections_are_closed_during_startup() {
     for (source, closed) in [("sdk", true), ("cluster", false), ("", false)] {
         let mut bench = Fixture::starting(Settings::default());
         let conn = bench.connect(1);

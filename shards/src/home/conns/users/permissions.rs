@@ -30,8 +30,8 @@ impl ConnectionUsers {
         }
     }
 
-    /// Whether changes of this resource may be pushed to a connection. Costs nothing if
-    /// authentication is off, otherwise one look-up, some 0.2 µs.
+    /// Returns true if changes of this resource may be pushed to the connection. Costs one lookup
+    /// (about 0.2 µs), or nothing if authentication is off.
     pub(crate) fn may_read(
         &self,
         connection: Option<&Connection>,

@@ -1,8 +1,8 @@
 //! Closes the connections of users who were deleted or got a new password.
 //!
-//! Pushes to them stop with the change itself, since a revoked subject has no permission. Closing
-//! also removes their instances, and makes SDKs repeat their requests: otherwise an idle SDK would
-//! never learn that it must log in again.
+//! Pushes stop as soon as the change is applied, since a revoked user has no permissions. Closing
+//! the connection also removes its instances, and makes the SDK repeat its requests: otherwise an
+//! idle SDK would never learn that it must log in again.
 
 use super::ConnectionUsers;
 use crate::config::table::Tables;

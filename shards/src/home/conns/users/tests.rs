@@ -12,7 +12,7 @@ use nacre_proto::request::Kind as RequestKind;
 
 const RESOURCE: &str = "public:*:*";
 
-/// With the user `bob`, who may read `public`, and `eve`, who has no permissions.
+/// Creates a node with the users `bob`, who may read `public`, and `eve`, who has no permissions.
 fn fixture() -> ConfigFixture {
     let mut centre = ConfigFixture::new(Settings::default());
     for name in ["bob", "eve"] {

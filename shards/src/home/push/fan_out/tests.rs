@@ -168,7 +168,7 @@ fn ack_does_not_shorten_storm_delay() {
 }
 
 #[test]
-fn older_and_equal_states_are_dropped() {
+fn stale_and_duplicate_revisions_are_not_pushed() {
     let mut bench = Fixture::new(Settings::default());
     bench.subscriber(1, &service(0));
     bench.changed(&service(0), 5);

@@ -107,7 +107,7 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
 }
 
 #[test]
-fn a_query_or_listen_before_or_after_the_ack_prevents_the_repetition() {
+fn query_or_listen_prevents_a_repeated_notification() {
     let listen = |centre: &mut ConfigFixture, conn| _ = centre.listen(conn, "a", "null", "");
     for follow_up in [query as fn(&mut ConfigFixture, ConnKey), listen] {
         let mut centre = fixture();
@@ -125,7 +125,7 @@ fn a_query_or_listen_before_or_after_the_ack_prevents_the_repetition() {
 }
 
 #[test]
-fn a_listen_for_another_config_does_not_prevent_the_repetition() {
+fn notification_is_repeated_despite_a_listen_for_another_config() {
     let mut centre = fixture();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];

@@ -26,7 +26,7 @@ fn first_push_follows_response_after_500_ms() {
 }
 
 #[test]
-fn an_early_change_is_pushed_immediately_and_repeated_only_for_sdks_that_may_lose_it() {
+fn early_change_is_pushed_at_once_and_repeated_only_for_affected_sdks() {
     for caches_stale_responses in [false, true] {
         let mut bench = Fixture::new(Settings::default());
         let conn = bench.client(1);
@@ -118,8 +118,7 @@ fn unsubscribe_before_the_reply_takes_effect() {
     assert_eq!(pushes(&bench.pass(2_000)).len(), 1);
 }
 
-/// Otherwise the push that repeats the first response would be for a subscription that has ended,
-/// and none would follow the second.
+/// If the first reply activated the second subscription, no push would follow the second response.
 #[test]
 fn reply_activates_only_its_own_subscription() {
     let mut bench = Fixture::new(Settings::default());

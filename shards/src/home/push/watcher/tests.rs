@@ -81,7 +81,7 @@ fn cancelled_watch_and_idle_service_are_removed() {
 }
 
 #[test]
-fn subscribers_and_callers_share_the_interest() {
+fn unsubscribe_keeps_the_interest_while_a_watcher_remains() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service());
     watch(&mut bench, 7, 0);

@@ -61,7 +61,7 @@ impl Watchers {
         Ok(index)
     }
 
-    /// The idle timeout of a service has expired: removes it unless a call waits for it.
+    /// Handles a service's idle timeout: removes the service unless a call is waiting for it.
     pub(crate) fn watcher_due(
         &mut self,
         cx: &mut Context,

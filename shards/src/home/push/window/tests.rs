@@ -5,7 +5,7 @@ use crate::limits::{PUSH_WINDOW, PushWindowLimits};
 use crate::message::Message;
 use crate::settings::Settings;
 
-/// Every list is large, and the window holds `count` of them.
+/// Creates a fixture in which every instance list is large, and the window holds `count` of them.
 fn fixture(count: usize) -> Fixture {
     let in_flight_bytes = count * view(&service(0), 1).bytes() - count;
     let push_window = PushWindowLimits { large_bytes: 0, in_flight_bytes, ..PUSH_WINDOW };
@@ -62,7 +62,7 @@ fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
 
 /// All clients share a link that carries one list a second, half of the window's minimum rate.
 #[test]
-fn the_window_adapts_to_a_slow_link_and_repeats_nothing() {
+fn window_adapts_to_a_slow_link_without_retries() {
     let mut bench = fixture(1);
     for slot in 0..30 {
         subscriber(&mut bench, slot, 0);

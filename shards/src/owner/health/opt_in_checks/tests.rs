@@ -93,7 +93,7 @@ fn shown(all: &[(&str, bool)]) -> Vec<(String, bool)> {
 }
 
 #[test]
-fn one_failure_is_unhealthy_three_hide_and_success_restores() {
+fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     let mut fixture = Fixture::new();
     let more = ("preserved.health.grpc.port", "90");
     let service = ("preserved.health.grpc.service", "shop.Orders");
@@ -156,7 +156,7 @@ fn checks_end_with_the_last_opted_in_client() {
     fixture.publish(client(1), &opted_in);
     (0..3).for_each(|_| _ = fixture.complete(ProbeOutcome::Refused));
     assert_eq!(fixture.shown(), []);
-    // Its process has started again and connects before the old connection is known to be dead.
+    // The client restarts, and connects before its old connection is known to be dead.
     fixture.publish(client(2), &opted_in);
     assert_eq!(fixture.shown(), shown(&[("1", true)]), "a registration counts");
     fixture.withdraw(client(1));

@@ -174,8 +174,7 @@ fn late_heartbeat_does_not_undo_deregistration() {
     }
 }
 
-/// The third node learns that the first has dropped the instance before it learns that the second
-/// has it.
+/// The third node receives the first node's removal before the second node's takeover.
 #[test]
 fn moving_instance_stays_listed() {
     let mut nodes = three_nodes();
@@ -208,7 +207,7 @@ fn expired_instance_is_removed_on_all_nodes() {
 
 /// Older versions do not key clients by their registration time.
 #[test]
-fn older_node_wins_only_if_responsible() {
+fn older_release_registration_wins_only_if_its_node_is_responsible() {
     let client = Origin { core: ClientKey::HEARTBEATS, slot: 7, generation: 9 };
     let item = item::put(&service(), client, 3, &Publication::One(host("older")));
     let items = vec![(service().slot() as u16, item.into())];
