@@ -65,7 +65,7 @@ pub const ADDRESSES_MAX: usize = 16;
 /// The input of [`Settings::read`].
 #[derive(Debug, Default)]
 pub struct Sources {
-    /// Key, value and flag as typed.
+    /// The command-line flags, each as key, value and the original flag text.
     pub flags: Vec<(String, String, String)>,
     /// Names and values of the environment variables.
     pub environment: Vec<(String, String)>,
@@ -73,11 +73,11 @@ pub struct Sources {
     pub file: Option<(PathBuf, Vec<u8>)>,
     /// `cluster.conf` files at the paths that Nacos reads, or the address server's response.
     pub member_files: Vec<(PathBuf, String)>,
-    /// Files that Nacos would read.
+    /// Files that Nacos would read but nacre ignores.
     pub unread_files: Vec<Ignored>,
     /// CPUs this process may run on.
     pub cpus: Vec<u16>,
-    /// How many of them its CPU quota lets it keep busy.
+    /// The number of CPUs that the process's CPU quota can keep busy.
     pub cpu_limit: Option<usize>,
 }
 
@@ -114,7 +114,7 @@ pub struct Settings {
     pub cluster: Option<ClusterSettings>,
     pub consistency: ConsistencySettings,
     pub memory: MemorySettings,
-    /// Where the members are listed, if not in the settings.
+    /// The address server that lists the members, if the settings do not.
     pub address_server: Option<AddressServer>,
     /// The address server's response.
     pub address_server_list: Option<String>,
@@ -144,7 +144,7 @@ pub struct EngineSettings {
     pub configured: Option<Kind>,
     /// The engine in use. Decided when the machine is checked.
     pub kind: Kind,
-    /// Why it is not io_uring, if the setting is "auto".
+    /// The reason why "auto" did not choose io_uring.
     pub fallback_reason: Option<String>,
 }
 
@@ -163,7 +163,7 @@ pub struct TransportSettings {
     pub keep_alive_timeout_ms: u32,
     pub permit_keep_alive_ms: u32,
     pub reflection: bool,
-    /// Limit for the whole node.
+    /// Maximum connections of the whole node.
     pub connections_max: u32,
     /// After this time without traffic the server checks whether the client is alive.
     pub idle_ms: u32,
@@ -186,7 +186,7 @@ pub struct HttpApiSettings {
     pub hosts: Vec<String>,
     /// Proxies whose forwarded addresses are trusted.
     pub trusted_proxies: Vec<IpAddr>,
-    /// Limit for each core.
+    /// Maximum HTTP connections per core.
     pub connections_max: u32,
 }
 
@@ -196,7 +196,7 @@ pub struct ConsoleSettings {
     pub addresses: Vec<SocketAddr>,
     /// The port was configured. If it is in use, startup fails; a default port is skipped instead.
     pub is_explicit: bool,
-    /// As [`Settings::context_path`].
+    /// The console's path prefix, in the format of [`Settings::context_path`].
     pub context_path: String,
 }
 
@@ -227,8 +227,8 @@ pub struct NamingSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigSettings {
     pub content_chars_max: usize,
-    /// Largest number of configs in the cluster and in a namespace, and largest size of a content
-    /// in bytes; `None`: not enforced.
+    /// The maximum configs per cluster, configs per namespace, and bytes per content; `None` if
+    /// quotas are not enforced.
     pub quotas: Option<[u32; 3]>,
     pub grays_max: u32,
     pub retention_days: u32,
@@ -552,7 +552,8 @@ impl Reader<'_> {
     fn configured(&mut self, key: &Key) -> Option<(String, Origin)> {
         let is_path = matches!(key.value_type, ValueType::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
-            // Errors about a file name its path, which here may be a private key.
+            // Reject inline PEM early: a file error would print the value as a path, leaking a
+            // private key.
             Ok(Some((value, origin))) if is_path && value.contains("-----BEGIN") => {
                 let reason = "inline PEM is not supported; allowed: the path of a file".to_owned();
                 self.reject(key, &value, origin, reason);
@@ -609,7 +610,8 @@ impl Reader<'_> {
         }
     }
 
-    /// `None` if neither a value nor a default is set.
+    /// Resolves a list of hosts to socket addresses; `None` if the key has neither a value nor a
+    /// default.
     fn addresses(&mut self, key: &Key, port: u16) -> Option<Vec<SocketAddr>> {
         let (value, origin) = self.text(key);
         if value.is_empty() {
