@@ -18,7 +18,7 @@ const ACL: &str = "system.posix_acl_access";
 /// Linux' limit for any extended attribute.
 const ACL_BYTES_MAX: usize = 64 << 10;
 
-/// Attributes that are not specified are copied from the replaced file.
+/// The mode and owner of a file. Unspecified ones are copied from the replaced file.
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes {
     pub mode: Option<u32>,
@@ -37,7 +37,8 @@ pub struct Replacement {
 /// A complete, synced file on the target's file system.
 pub struct PreparedFile {
     file: File,
-    /// `None` until the commit, if the file system supports unnamed files (`O_TMPFILE`).
+    /// The temporary name. `None` until the commit, if the file system supports unnamed files
+    /// (`O_TMPFILE`).
     name: Option<TempPath>,
     target: PathBuf,
 }
@@ -56,7 +57,7 @@ pub fn sibling(target: &Path, prefix: &str) -> PathBuf {
 /// Follows symbolic links, also to a missing file, so that the file is replaced and not the link.
 pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     match fs::canonicalize(path) {
-        // A loop of links is another error, so the recursion ends.
+        // A symlink loop yields an error other than `NotFound`, so the recursion ends.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let path = std::path::absolute(path)?;
             match (fs::read_link(&path), path.file_name()) {
@@ -159,7 +160,8 @@ impl PreparedFile {
         let name = match self.name {
             Some(name) => name,
             None => {
-                // A link cannot replace a file.
+                // `linkat` cannot overwrite the target, so link to a temporary name and rename
+                // that.
                 let path = temporary_path(&self.target);
                 linkat(CWD, descriptor_path(&self.file), CWD, &path, AtFlags::SYMLINK_FOLLOW)?;
                 TempPath(path)

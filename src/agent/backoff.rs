@@ -10,12 +10,12 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// For calls to a server, which must resume well within a lease.
+    /// The backoff for calls to a server, which must resume well within a lease.
     pub const fn short() -> Self {
         Self { next: FIRST, max: Duration::from_secs(2) }
     }
 
-    /// For commands, disk writes and logins.
+    /// The backoff for commands, disk writes and logins.
     pub const fn long() -> Self {
         Self { next: Duration::from_secs(1), max: Duration::from_secs(30) }
     }

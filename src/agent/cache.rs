@@ -63,7 +63,8 @@ impl Origin {
         Self { servers, namespace: connection.namespace.clone(), user }
     }
 
-    /// One common server suffices, because the members of a cluster change.
+    /// Returns true if namespace and user are equal and any server is shared. One suffices, because
+    /// the members of a cluster change.
     fn matches(&self, other: &Self) -> bool {
         (&self.namespace, &self.user) == (&other.namespace, &other.user)
             && self.servers.iter().any(|server| other.servers.contains(server))
@@ -74,7 +75,7 @@ fn header(body: &[u8]) -> String {
     format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
 }
 
-/// Whether the file's content is neither a cache of any version nor a prefix of one.
+/// Returns true if the file holds something other than a cache of any version, or a truncated one.
 pub fn is_other_file(path: &Path) -> bool {
     let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
     let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
@@ -130,7 +131,7 @@ fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
 /// Writes the cache after each change.
 pub async fn maintain(context: Rc<Context>) {
     let (mut changes, mut backoff) = (context.store.changes.subscribe(), Backoff::long());
-    // Until a server has responded, there is nothing to add to the file, whatever it contains.
+    // Do not overwrite the file until a server has responded.
     let _ = changes.changed().await;
     loop {
         if save(&context).await {
@@ -165,8 +166,9 @@ pub async fn save(context: &Context) -> bool {
     result.is_ok()
 }
 
-/// The inputs of files and of the environment are stored as they were last accepted, so that the
-/// application can start although they have become invalid or were deleted.
+/// Serializes the cache. Inputs of files and of the environment are stored as they were last
+/// accepted, so that the application can start even if they have since become invalid or were
+/// deleted.
 fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
     let (settings, store) = (&context.settings, &context.store);
     let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());

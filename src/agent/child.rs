@@ -20,7 +20,8 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// No event reports that a process has installed a handler, or that its group has become empty.
+/// Polling interval for conditions that have no event: a process has installed a signal handler, or
+/// its group is empty.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the child until it exits or the agent is stopped. Returns the agent's exit code.
@@ -34,7 +35,7 @@ pub async fn supervise(
         () = signals.wait_for_stop(1) => return Ok(0),
     };
     loop {
-        // The last good environment outlives a deleted config.
+        // Keep the last good environment if its config was deleted or is invalid.
         environment = current_environment(context, child).unwrap_or(environment);
         let process = start(context, child, &environment)?;
         let status = tokio::select! {
@@ -189,7 +190,7 @@ async fn stop(child: &ChildSettings, process: &Process) -> ExitStatus {
     if timeout(child.stop_timeout, ended).await.is_err() {
         tracing::warn!(target: LOG, timeout = ?child.stop_timeout, "killing the child");
         process.signal_group(Signal::KILL);
-        // It may have left its group.
+        // The child may have left its process group.
         process.signal(Signal::KILL);
     }
     process.wait().await

@@ -30,13 +30,13 @@ pub struct Client {
     settings: Rc<Settings>,
     report: Rc<Report>,
     current: watch::Sender<Option<Rc<Connection>>>,
-    /// Whether each server has failed once since the last connection.
+    /// True once every server has failed since the last connection.
     pub is_offline: watch::Sender<bool>,
     /// The local address of the first connection, so that a failover does not change the registered
     /// address.
     local_ip: OnceCell<IpAddr>,
     authorization: RefCell<Option<HeaderValue>>,
-    /// Whether the last login failed because of the credentials, not because of the server.
+    /// True if the last login failed because of the credentials, not because of the server.
     pub has_bad_credentials: Cell<bool>,
     /// Serializes logins, and holds the earliest time of the next one.
     next_login: Mutex<(Instant, Backoff)>,
@@ -146,8 +146,8 @@ impl Client {
         }
     }
 
-    /// On a slow link the response waits behind a large message, so it may take any time while
-    /// other data arrives.
+    /// Checks the server's health. The timeout is extended while other data arrives, because on a
+    /// slow link the response waits behind large messages.
     async fn is_serving(&self, connection: &Connection) -> Result<bool, CallError> {
         let request = HealthCheckRequest::default();
         let channel = &connection.channel;
@@ -241,7 +241,7 @@ impl Client {
         }
     }
 
-    /// Returns whether a token other than the rejected one is now available.
+    /// Logs in again. Returns true if a token other than the rejected one is now available.
     async fn log_in(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;

@@ -17,14 +17,14 @@ pub struct Context {
     pub store: Store,
     pub processes: Processes,
     pub cache_lock: Mutex<()>,
-    /// Whether the application is expected to serve: false before the child starts, during its
+    /// True while the application is expected to serve: false before the child starts, during its
     /// restart and during shutdown.
     pub is_active: watch::Sender<bool>,
-    /// Whether the startup wait for the servers is over, so that older data may be used.
+    /// True once the startup wait for the servers is over, so that older data may be used.
     pub may_fall_back: watch::Sender<bool>,
-    /// Indexed like `Settings::services`.
+    /// The registration state of each service, indexed like `Settings::services`.
     pub registrations: Vec<Registration>,
-    /// Indexed like `Settings::files`.
+    /// The state of each file, indexed like `Settings::files`.
     pub files: watch::Sender<Vec<FileState>>,
     /// Signals that a file was replaced.
     pub replacements: watch::Sender<()>,
@@ -32,11 +32,11 @@ pub struct Context {
 
 #[derive(Default)]
 pub struct Registration {
-    /// Whether the instance should be registered; `None` until a threshold is reached.
+    /// True if the instance should be registered; `None` until a health check threshold is reached.
     pub desired: watch::Sender<Option<bool>>,
-    /// What a server has acknowledged; `None` at startup and while a change is in flight.
+    /// The state that a server has acknowledged; `None` at startup and while a change is in flight.
     pub actual: watch::Sender<Option<bool>>,
-    /// When a server last acknowledged the lease.
+    /// The time at which a server last acknowledged the lease.
     pub renewed_at: Cell<Option<Instant>>,
 }
 

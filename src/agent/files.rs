@@ -1,4 +1,4 @@
-//! Keeps files up to date: one task for each debounces changes and retries failures.
+//! Keeps files up to date. Each file has a task that debounces changes and retries failures.
 
 pub mod reload;
 pub mod render;
@@ -92,7 +92,8 @@ async fn maintain(
                     retry_delay = backoff.next_delay();
                 }
                 context.report.fail(Component::File, &subject, &error);
-                // Deleted or invalid data must not be worse than no server at all.
+                // Fall back to the last accepted data if the current data is deleted or invalid, as
+                // when no server is reachable.
                 let is_starting = matches!(previous, FileState::Pending | FileState::Cached);
                 let falls_back =
                     !matches!(error, FileError::Io(_)) && (is_starting || !file.path.exists());
@@ -109,7 +110,7 @@ async fn maintain(
     }
 }
 
-/// Waits for a quiet period, but at most for the maximum.
+/// Waits until no change has arrived for `debounce`, but at most for `debounce_max`.
 async fn debounce(context: &Context, changes: &Notify) {
     let quiet =
         async { while timeout(context.settings.debounce, changes.notified()).await.is_ok() {} };

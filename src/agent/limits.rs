@@ -1,40 +1,43 @@
 //! Sizes and counts. The manual lists the response to each (`agent.md`, "Limits").
 
-/// Watched configs and services. A server connection carries 256 concurrent calls, which must also
-/// cover one call per registered service, and the keepalive.
+/// Maximum watched configs and services. A server connection carries 256 concurrent calls, which
+/// must also cover one call per registered service, and the keepalive.
 pub const WATCHES_MAX: usize = 200;
 pub const SERVICES_MAX: usize = 50;
 
-/// A settings, template, password, token or CA file.
+/// Maximum size of a settings, template, password, token or CA file.
 pub const INPUT_FILE_BYTES_MAX: usize = 1 << 20;
 
-/// A config or an instance list from the server.
+/// Maximum size of a config or an instance list from the server.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 
-/// The response to a login or a health check.
+/// Maximum size of the response to a login or a health check.
 pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// The output of a template, and the instructions that it may execute.
+/// Maximum output size of a template, and maximum number of instructions that it may execute.
 pub const TEMPLATE_BYTES_MAX: usize = 32 << 20;
 pub const TEMPLATE_FUEL: u64 = 5_000_000;
 
-/// Connections to all local ports together; well below the usual limit of 1,024 descriptors.
+/// Maximum connections to all local ports together; well below the usual limit of 1,024
+/// descriptors.
 pub const CONNECTIONS_MAX: usize = 512;
 
-/// One Redis command. This also bounds the recursion of the decoder.
+/// Maximum size of a Redis command. This also bounds the recursion of the decoder.
 pub const REDIS_COMMAND_BYTES_MAX: usize = 2_048;
 
-/// Channels and patterns of one Redis connection.
+/// Maximum channels and patterns of one Redis connection.
 pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 
-/// The variables from a config. Linux accepts this much under any stack limit.
+/// Maximum total size of the variables from a config. Linux accepts this much under any stack
+/// limit.
 pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;
 
-/// A YAML or JSON config that is converted to variables. It is parsed on the main thread.
+/// Maximum size of a YAML or JSON config that is converted to variables, because it is parsed on
+/// the main thread.
 pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
-/// The nesting of a YAML config. The parser is recursive.
+/// Maximum nesting depth of a YAML config, because the parser is recursive.
 pub const YAML_DEPTH_MAX: usize = 32;
 
-/// Log lines that wait for standard error.
+/// Maximum log lines queued for standard error.
 pub const LOG_LINES_MAX: usize = 256;

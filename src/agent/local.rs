@@ -1,4 +1,5 @@
-//! The local ports. They only read, and only the configs and services that are listed for them.
+//! The agent's local ports. They are read-only and serve only the configs and services listed in
+//! the settings.
 
 mod dns;
 mod http;
@@ -31,7 +32,8 @@ pub fn start(context: &Rc<Context>) -> Result<(), Error> {
         listen(context, address, &permits, |context, stream| http::serve(context, stream, true))?;
     }
     if let Some(address) = local.status {
-        // Remote clients can reach this port, and must not use up the others' connections.
+        // The status port has its own connection limit, so remote clients cannot starve the other
+        // ports.
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX / 8));
         listen(context, address, &permits, |context, stream| http::serve(context, stream, false))?;
     }
@@ -69,7 +71,7 @@ fn listen<F: Future + 'static>(
                     let _ = stream.set_nodelay(true);
                     let connection = serve(context.clone(), stream);
                     spawn_local(async move {
-                        // An error of a connection concerns only its client.
+                        // A connection error affects only its client and is ignored.
                         connection.await;
                         drop(permit);
                     });
@@ -85,7 +87,8 @@ fn listen<F: Future + 'static>(
     Ok(())
 }
 
-/// A slot's value. Waits briefly for the first one, because a client may start with the agent.
+/// Returns a slot's value. Waits briefly for the first one, because a client may start at the same
+/// time as the agent.
 async fn load<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
     let arrival = async {
         tokio::select! {

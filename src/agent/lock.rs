@@ -1,7 +1,8 @@
 //! `nacre lock`: runs a command while holding a distributed lock.
 //!
 //! This process acquires and renews the lock. Its child, the watchdog, runs the command and stops
-//! it before the lease expires. If either process is killed or stopped, the other does that alone.
+//! it before the lease expires. If either process is killed or suspended, the other one stops the
+//! command.
 
 mod channel;
 mod clock;
@@ -35,7 +36,7 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 const LEASE_MIN: Duration = Duration::from_secs(1);
-/// The server's limits.
+/// The server's limits on lease duration and name length.
 const LEASE_MAX: Duration = Duration::from_secs(1_800);
 const NAME_BYTES_MAX: usize = 512;
 

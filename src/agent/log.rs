@@ -13,7 +13,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 enum Job {
     Line(Vec<u8>),
-    /// The sender is dropped when the earlier lines have been written.
+    /// A flush marker. The log thread drops the sender once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 

@@ -25,8 +25,8 @@ pub enum CommandError {
     Timeout(Duration),
 }
 
-/// The only caller of `wait`. A process is registered before the reaper can run, because both
-/// happen on one thread.
+/// The child process table, and the only caller of `wait`. A process is registered before the
+/// reaper can run, because both happen on one thread.
 #[derive(Default)]
 pub struct Processes {
     running: RefCell<HashMap<Pid, watch::Sender<Option<ExitStatus>>>>,
@@ -38,7 +38,7 @@ pub struct Process {
     status: watch::Receiver<Option<ExitStatus>>,
 }
 
-/// A command without the agent's credentials and without input.
+/// Builds a command that inherits neither the agent's credentials nor its standard input.
 pub fn command(arguments: &[impl AsRef<OsStr>]) -> Command {
     let mut command = Command::new(&arguments[0]);
     command.args(&arguments[1..]).stdin(Stdio::null());

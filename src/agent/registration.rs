@@ -28,8 +28,9 @@ const RENEWALS_PER_LEASE: u32 = 6;
 /// How long shutdown waits for deregistration, in request timeouts: enough for one failover.
 const DEREGISTER_TIMEOUTS: u32 = 3;
 
-/// Fails if another agent registers one of the instances: its exit would deregister them. A claim
-/// is an abstract socket, which has the scope of the instance's port and ends with the process.
+/// Claims the instances for this agent. Fails if another agent registers one of them, because its
+/// exit would deregister it. A claim is an abstract socket, so it is scoped to the network
+/// namespace and ends with the process.
 pub fn claim(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> {
     let connection = &settings.connection;
     let servers: BTreeSet<_> =
@@ -132,7 +133,8 @@ async fn set_registered(
     Ok(())
 }
 
-/// Stops the checks and deregisters all instances. Returns whether clients may still use any.
+/// Stops the checks and deregisters all instances. Returns whether clients may still be using one
+/// of them.
 pub async fn deregister_all(context: &Context) -> bool {
     set(&context.is_active, false);
     // An address that this run has never checked may belong to another process.

@@ -115,13 +115,14 @@ impl Report {
         self.limits.get_or_create(&vec![("limit", limit.name())]).inc();
     }
 
-    /// Component, subject and error.
+    /// Lists the current problems as (component, subject, error).
     pub fn problems(&self) -> Vec<(Component, String, String)> {
         let problems = self.problems.borrow();
         problems.iter().map(|((kind, name), error)| (*kind, name.clone(), error.clone())).collect()
     }
 
-    /// The OpenMetrics text, with further gauges by name, help and value.
+    /// Renders the metrics as OpenMetrics text. `gauges` are additional (name, help, value)
+    /// entries.
     pub fn metrics(&self, gauges: &[(&str, &str, i64)]) -> String {
         let mut registry = Registry::with_prefix("nacre_agent");
         let problems = Family::<Labels, Gauge>::default();

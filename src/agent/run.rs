@@ -19,9 +19,6 @@ use tokio::time::{sleep, timeout};
 const STARTUP_TIMEOUTS: u32 = 3;
 
 /// Runs the agent on the calling thread. Returns its exit code.
-///
-/// # Errors
-/// A setting is invalid, a port or the child cannot be started, or `--once` has timed out.
 pub fn run(options: Options) -> Result<u8, Error> {
     let settings = Settings::load(options).map_err(Error::Settings)?;
     if let Some(path) = settings.cache.as_ref().filter(|path| cache::is_other_file(path)) {

@@ -45,7 +45,7 @@ pub struct Settings {
     pub child: Option<ChildSettings>,
 }
 
-/// The local ports, and the only data that they serve.
+/// The local ports, and the configs and services that they may serve.
 pub struct LocalSettings {
     pub configs: BTreeSet<Key>,
     pub services: BTreeSet<Key>,
@@ -67,7 +67,7 @@ pub struct ChildSettings {
 }
 
 impl Settings {
-    /// The error names the invalid setting and the remedy.
+    /// Loads and validates the settings. An error names the invalid setting and how to fix it.
     pub fn load(mut options: Options) -> Result<Self, String> {
         connection::apply_environment(&mut options.connection);
         options.namespace = options.namespace.or_else(|| connection::variable("NACRE_NAMESPACE"));

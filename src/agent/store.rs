@@ -17,7 +17,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether the key of a service stands for all services of its group.
+    /// Whether this service key is the wildcard for all services of its group.
     pub fn is_group(&self) -> bool {
         self.name == "*"
     }
@@ -38,7 +38,7 @@ pub struct Config {
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Instance {
-    /// Set only in the list of a whole group, which is sorted by it.
+    /// The service name. Set only in the list of a whole group, which is sorted by this field.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub service: String,
     pub ip: String,
@@ -87,7 +87,7 @@ pub fn routable(instances: &[Instance]) -> Vec<&Instance> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
     Cache,
-    /// A server that cannot confirm that it is current.
+    /// From a server that cannot confirm that its data is current.
     Unconfirmed,
     Confirmed,
 }
@@ -122,11 +122,11 @@ pub struct Store {
     pub accepted: RefCell<Values>,
     /// Signals a change of any slot, or of the accepted values.
     pub changes: watch::Sender<()>,
-    /// All watches, including those of the services of a group.
+    /// The number of watches, including those for the services of a group.
     pub watches: Cell<usize>,
     /// Watches that have received the current state on a stream that is still open.
     pub live_watches: Cell<usize>,
-    /// When all watches were last live. Only used to report the age.
+    /// The last time at which all watches were live. Used only to report the data's age.
     current_at_unix_ms: Cell<Option<u64>>,
 }
 
@@ -168,7 +168,8 @@ impl Store {
         }
     }
 
-    /// Whether no `current` value can be older than in `base`: each is confirmed or equal.
+    /// Whether `current` is at least as new as `base`: each value is confirmed by a server or equal
+    /// to that in `base`.
     pub fn supersedes(&self, current: &Values, base: &Values) -> bool {
         let confirmed = Some(Source::Confirmed);
         current.configs.iter().all(|(key, value)| {
@@ -206,7 +207,6 @@ impl Store {
     }
 }
 
-// The agent has no event loop that reads the clock for it.
 #[allow(clippy::disallowed_methods)]
 fn unix_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)

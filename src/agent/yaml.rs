@@ -5,7 +5,7 @@ use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, Se
 use serde_saphyr::{Error, NonFiniteFloatPolicy, Spanned};
 use std::fmt;
 
-/// Never quotes the text, which may hold secrets.
+/// A YAML parse error. Never quotes the input, which may contain secrets.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason} at line {line}")]
 pub struct ParseError {
@@ -52,7 +52,7 @@ pub fn text<'a>(node: &'a Spanned<Node>, document: &'a str) -> &'a str {
         (Node::String(text), ..) => text,
         (Node::Literal, Some(start), Some(length)) => {
             let text = document.get(start as usize..(start + length) as usize);
-            // With a tag such as `!!int`, it may be quoted.
+            // A literal with a tag such as `!!int` may be quoted.
             text.unwrap_or_default().trim_matches(['"', '\''])
         }
         _ => "",

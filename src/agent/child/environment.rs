@@ -31,7 +31,8 @@ pub enum EnvironmentError {
     InvalidVariable,
 }
 
-/// The prefix keeps the config's authors from setting `PATH` or `LD_PRELOAD`.
+/// Converts a config to variables. `prefix` keeps the config's authors from setting `PATH` or
+/// `LD_PRELOAD`.
 pub fn variables(
     data_id: &str,
     config: &Config,
@@ -62,7 +63,8 @@ pub fn variables(
     Ok(builder.variables)
 }
 
-/// `text` is the type of a config that was published without one, so the data ID decides.
+/// Returns a config's format. A config published without a type has the type `text`, so the data
+/// ID's extension decides.
 fn format(data_id: &str, r#type: &str) -> String {
     let extension = data_id.rsplit_once('.').map_or("", |it| it.1).to_ascii_lowercase();
     match (&*r#type.to_ascii_lowercase(), &*extension) {
@@ -72,7 +74,8 @@ fn format(data_id: &str, r#type: &str) -> String {
     }
 }
 
-/// Whether the text is a JSON object or nested YAML. Any text is valid as properties.
+/// Returns true if the text is a JSON object or nested YAML, which the properties parser would
+/// silently accept.
 fn is_structured(text: &str) -> bool {
     let has_nested_node = || match yaml::parse(text) {
         Ok(Node::Map(entries)) => {

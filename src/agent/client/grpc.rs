@@ -112,7 +112,8 @@ impl Channel {
     }
 }
 
-/// Every release implements these services, unless its function mode disables them.
+/// Returns the disabled module that explains an UNIMPLEMENTED error. Every release implements these
+/// services, unless its function mode disables them.
 fn disabled_module(path: &str, error: &CallError) -> Option<&'static str> {
     let module = ["config", "naming"].into_iter().find(|it| path.split('.').nth(1) == Some(it));
     module.filter(|_| matches!(error, CallError::Status(UNIMPLEMENTED, _)))

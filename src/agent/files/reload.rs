@@ -22,7 +22,8 @@ const GATHER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
     pub command: CommandLine,
-    /// The first file with this command. The command itself may contain a secret.
+    /// The name used in reports: the first file with this command, because the command itself may
+    /// contain a secret.
     subject: String,
     state: watch::Sender<State>,
 }
@@ -39,7 +40,8 @@ pub fn marker(path: &Path) -> PathBuf {
     atomic::sibling(path, ".nacre-reload.")
 }
 
-/// Whether an earlier run has left a marker. Renames one of release 0.1.0c, which had no suffix.
+/// Returns true if an earlier run left a reload marker. Also renames a marker of release 0.1.0c,
+/// which had no suffix.
 pub fn is_due(path: &Path) -> bool {
     let marker = marker(path);
     let _ = fs::rename(marker.with_extension(""), &marker);

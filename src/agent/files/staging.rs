@@ -1,8 +1,9 @@
-//! The candidate that a validation command reads. All functions block.
+//! Stages a file's new content (the candidate) for its validation command. All functions block.
 //!
-//! It is kept out of the target's directory, because programs such as Traefik load all files there,
-//! including hidden ones and those in subdirectories. It has the target's name, and links to the
-//! target's neighbours, so that a validator recognizes its format and resolves relative includes.
+//! The candidate is kept out of the target's directory, because programs such as Traefik load all
+//! files there, including hidden ones and those in subdirectories. It has the target's name and
+//! sits beside symlinks to the target's siblings, so that a validator recognizes its format and
+//! resolves relative includes.
 
 use crate::atomic::{self, Replacement};
 use std::fs::{self, DirBuilder, File};
@@ -16,7 +17,8 @@ pub struct Staging {
     pub candidate: PathBuf,
 }
 
-/// `/dev/shm` is writable in a container with a read-only root.
+/// The possible parents of a staging directory. `/dev/shm` is writable even in a container with a
+/// read-only root.
 fn roots() -> impl Iterator<Item = PathBuf> {
     let roots = [std::env::temp_dir(), "/dev/shm".into(), "/var/tmp".into()];
     roots.into_iter().filter_map(|root| fs::canonicalize(root).ok())
@@ -51,7 +53,7 @@ impl Staging {
 
 impl Drop for Staging {
     fn drop(&mut self) {
-        // This does not follow the links.
+        // `remove_dir_all` does not follow symlinks, so the target's siblings are safe.
         let _ = fs::remove_dir_all(&self.directory);
     }
 }

@@ -14,14 +14,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-/// Queries are cheap on loopback, and the TTL adds to the time that a drain needs.
+/// The TTL is short because it delays draining, and queries are cheap on loopback.
 const TTL_SECONDS: u32 = 1;
 
 const PLAIN_BYTES_MAX: u16 = 512;
 const EDNS_BYTES_MAX: u16 = 1_232;
 const LABEL_BYTES_MAX: usize = 63;
 
-/// More records do not fit into any message.
+/// Upper bound on the number of records that fit into a DNS message.
 const RECORDS_MAX: usize = 4_096;
 
 pub async fn serve_udp(context: Rc<Context>, socket: UdpSocket) {
@@ -159,7 +159,7 @@ fn find_service<'a>(context: &'a Context, labels: &[&str]) -> Result<&'a Key, RC
     }
 }
 
-/// A random order in which the chance to come first is proportional to the weight.
+/// Shuffles instances so that each one's probability of being first is proportional to its weight.
 fn shuffle(instances: Vec<&Instance>) -> Vec<&Instance> {
     let rank = |instance: &Instance| -rand::random::<f64>().ln() / instance.weight;
     let mut ranked: Vec<_> = instances.into_iter().map(|it| (rank(it), it)).collect();

@@ -43,7 +43,6 @@ enum Version {
     V3,
 }
 
-/// Serves one request.
 pub async fn serve(context: Rc<Context>, stream: TcpStream, serves_data: bool) {
     let context = &*context;
     let service = service_fn(|request| async move {

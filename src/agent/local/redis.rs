@@ -68,7 +68,8 @@ pub async fn serve(
                 if words[0].eq_ignore_ascii_case("QUIT") {
                     return send(&mut stream, &[ok()]).await;
                 }
-                // Earlier changes concern only the earlier subscriptions.
+                // Flush pending notifications first, so that a new subscription does not receive
+                // them.
                 let mut frames = session.notifications();
                 frames.extend(session.execute(&words[0].to_ascii_uppercase(), &words[1..]).await);
                 frames
@@ -179,7 +180,7 @@ impl Session<'_> {
         };
         let version = config.as_ref().as_ref().map(|it| it.md5.clone()).unwrap_or_default();
         self.last_read.0.borrow_mut().insert(key.clone(), version);
-        // Dapr's subscriber does not log the error.
+        // Report the error here, because Dapr's subscriber does not log it.
         let (report, subject) = (&self.context.report, format!("Redis key {name}"));
         if config.as_ref().as_ref().is_some_and(|it| it.content.contains(SEPARATOR)) {
             report.fail(Component::Config, &subject, TRUNCATED);
@@ -188,7 +189,8 @@ impl Session<'_> {
         report.clear(Component::Config, &subject);
         match &*config {
             None => Frame::Null,
-            // The separator would match one character early, so there is no version.
+            // After a trailing `|`, the separator would match one character early, so omit the
+            // version.
             Some(config) if config.content.ends_with('|') => bulk(&config.content),
             Some(config) => bulk(&[&config.content, SEPARATOR, &config.md5].concat()),
         }

@@ -4,7 +4,8 @@ use crate::context::{Context, FileState};
 use crate::registration::is_registered;
 use serde_json::{Value, json};
 
-/// Whether the application has what it needs and is healthy. No server needs to be reachable.
+/// Whether all files and data are available and all health checks pass. Does not require a
+/// reachable server.
 pub fn is_ready(context: &Context) -> bool {
     let (local, store) = (&context.settings.local, &context.store);
     *context.is_active.borrow()

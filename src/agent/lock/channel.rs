@@ -1,8 +1,8 @@
 //! The socket between `nacre lock` and its watchdog.
 //!
-//! It is the watchdog's standard input, so the first message carries the real one. A message is a
-//! big-endian `i64`: a deadline in milliseconds since boot, or a negated signal number. The
-//! watchdog responds with one byte if the lease has run out.
+//! The socket is the watchdog's standard input, so the first message passes the real standard input
+//! as a file descriptor. A message is a big-endian `i64`: a deadline in milliseconds since boot, or
+//! a negated signal number. The watchdog responds with one byte if the lease has expired.
 
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(1));
 
 pub enum Message {
-    /// When the command must have been killed.
+    /// The time by which the command must be killed.
     Deadline(Duration),
     Signal(Signal),
 }
@@ -46,7 +46,7 @@ impl Message {
 pub struct Sender(UnixStream);
 
 impl Sender {
-    /// Also returns the watchdog's end.
+    /// Creates the socket pair and sends the first deadline. Also returns the watchdog's end.
     pub fn new(deadline: Duration) -> io::Result<(Self, OwnedFd)> {
         let ((local, peer), stdin) = (UnixStream::pair()?, io::stdin());
         let (files, mut space) = ([stdin.as_fd()], [MaybeUninit::uninit(); CONTROL_BYTES]);
@@ -73,7 +73,8 @@ impl Sender {
 pub struct Receiver(tokio::net::UnixStream);
 
 impl Receiver {
-    /// Also returns the first deadline and the command's standard input.
+    /// Opens the socket on standard input. Also returns the first deadline and the command's
+    /// standard input.
     pub fn from_stdin() -> io::Result<(Self, Duration, OwnedFd)> {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let (mut message, mut space) = ([0; 8], [MaybeUninit::uninit(); CONTROL_BYTES]);

@@ -12,12 +12,13 @@ fn read() -> Option<Duration> {
     Duration::try_from_secs_f64(uptime.split(' ').next()?.parse().ok()?).ok()
 }
 
-/// Zero if the clock cannot be read, so that a deadline derived from it has passed.
+/// The time since boot. Zero if the clock cannot be read, so that derived deadlines count as
+/// expired.
 pub fn now() -> Duration {
     read().unwrap_or_default()
 }
 
-/// The time left. Zero if the clock cannot be read.
+/// The time left until `deadline`. Zero if the clock cannot be read.
 pub fn until(deadline: Duration) -> Duration {
     read().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
 }

@@ -29,8 +29,8 @@ impl Descendants {
         Ok(Self { inherited: children()?.remove(&self_pid).unwrap_or_default() })
     }
 
-    /// May miss a process that is being forked, but is empty only if there is no descendant: each
-    /// has an ancestor that is a child of this process, and children stay listed until reaped.
+    /// Lists the descendants. May miss a process that is being forked, but is empty only if there
+    /// are none: each descends from a child of this process, and children stay listed until reaped.
     fn list(&self) -> io::Result<Vec<Pid>> {
         let mut children = children()?;
         let mut pids = children.remove(&process::getpid()).unwrap_or_default();

@@ -38,15 +38,16 @@ pub struct Lock {
     is_in_doubt: Cell<bool>,
 }
 
-/// All times are on the [`clock`] timeline.
+/// An acquired lock. All times are relative to [`clock`].
 pub struct Grant {
     pub token: u64,
-    /// When the command must have been killed.
+    /// The time by which the command must be killed.
     pub deadline: Cell<Duration>,
     sent_at: Duration,
 }
 
-/// A lease counts from the request, because the response may have been delayed.
+/// Computes the kill deadline from the time of the request, because the response may have been
+/// delayed.
 fn deadline(sent_at: Duration, lease_ms: u32) -> Duration {
     let lease = Duration::from_millis(lease_ms.into());
     sent_at + lease - lease / MARGINS_PER_LEASE
@@ -141,7 +142,7 @@ impl Lock {
         }
     }
 
-    /// `None` if a retry may succeed.
+    /// Converts a call error into a fatal error. Returns `None` if a retry may succeed.
     fn rejection(&self, error: &CallError) -> Option<Error> {
         let CallError::Status(code, message) = error else { return None };
         let name = self.name.clone();

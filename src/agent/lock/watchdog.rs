@@ -32,8 +32,8 @@ pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, E
     let child = processes
         .spawn_in_current_group(Command::new(program).args(&arguments[1..]).stdin(stdin))
         .map_err(|error| Error::Spawn(program.display().to_string(), error))?;
-    // This process leaves it, so that Ctrl-Z or a signal to the group does not affect it. The call
-    // fails only for a group leader, which is outside that group already.
+    // The watchdog leaves that process group, so that Ctrl-Z or a signal to the group does not
+    // affect it. `setsid` fails only for a group leader, which is already outside the group.
     let _ = rustix::process::setsid();
     spawn_local(async move { processes.reap(sigchld).await });
 

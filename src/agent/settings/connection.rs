@@ -24,7 +24,7 @@ pub struct ConnectionSettings {
 }
 
 pub struct Server {
-    /// With the HTTP port. The target is the context path, without a trailing slash.
+    /// The HTTP endpoint. Its target is the context path, without a trailing slash.
     pub endpoint: Endpoint,
     pub grpc_port: u16,
     /// `None` without TLS.
@@ -37,7 +37,7 @@ pub enum Login {
     Password { user: String, password: Secret },
 }
 
-/// A file is read for each login, so that its secret can be rotated.
+/// A password or token. A file is re-read for each login, so that the secret can be rotated.
 pub enum Secret {
     Value(String),
     File(PathBuf),
@@ -52,7 +52,7 @@ impl Secret {
     }
 }
 
-/// Fills the options that no flag has set.
+/// Fills the options that no flag has set from environment variables.
 pub fn apply_environment(options: &mut ConnectionOptions) {
     fn fill<T: From<String>>(option: &mut Option<T>, name: &str) {
         *option = option.take().or_else(|| variable(name).map(T::from));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 pub struct File {
     pub path: PathBuf,
-    /// Without a template, the content is that of the only config.
+    /// If `None`, the file is a copy of its single config.
     pub template: Option<Arc<Template>>,
     pub template_path: Option<PathBuf>,
     pub allows_empty: bool,

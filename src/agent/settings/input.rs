@@ -26,7 +26,7 @@ pub fn text(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-/// A password or a token.
+/// Reads a password or token from a single-line file.
 pub fn secret(path: &Path) -> Result<String, String> {
     let text = text(path)?;
     let line = text.trim_end_matches(['\r', '\n']);

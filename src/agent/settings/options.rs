@@ -286,7 +286,7 @@ fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, Stri
     Ok(or_empty::<_, BTreeMap<_, _>>(deserializer)?.into_iter().collect())
 }
 
-/// Accepts a key without items.
+/// Deserializes a null value as an empty collection.
 fn or_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
@@ -297,7 +297,7 @@ fn switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> 
     Ok(Option::<Switch>::deserialize(deserializer)?.is_some_and(|it| it.0))
 }
 
-/// A string as for `--server`, or a list of addresses.
+/// Deserializes a comma-separated string, as for `--server`, or a list of addresses.
 fn servers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     let address = |node| match node {
         Node::String(address) => Ok(address),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub struct Service {
     pub key: Key,
-    /// An empty `ip` stands for the address from which the server is reached.
+    /// An empty `ip` means the local address of the connection to the server.
     pub instance: Instance,
     pub lease: Duration,
     pub check: Check,

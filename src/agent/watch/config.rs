@@ -1,4 +1,4 @@
-//! Watches a config, without moving back to the content of a node that is behind.
+//! Watches a config, without reverting to stale content from a lagging node.
 //!
 //! A server accepts a watch whose `cached_md5` differs from its own only after confirming that it
 //! is up to date. The agent always sends one, because a file may be newer than the agent's state.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
-/// The server has no stream of service names.
+/// Service names are polled, because the server has no stream for them.
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
 
 struct Group {
@@ -73,7 +73,7 @@ impl Group {
     }
 
     fn set_names(&self, mut names: Vec<String>) {
-        // Only a service's own watch decides that its instances are gone.
+        // Keep an unlisted service until its own watch reports no instances.
         self.members.borrow_mut().retain(|name, member| {
             names.contains(name) || store::get(&member.slot).is_some_and(|list| !list.is_empty())
         });
@@ -92,7 +92,8 @@ impl Group {
         }
     }
 
-    /// The first list from a server has all services. Later ones do not wait for a new service.
+    /// Stores the merged instance list. The first update waits for all services; later updates do
+    /// not wait for a new service.
     fn publish(&self) {
         let (store, members) = (&self.watch.context.store, self.members.borrow());
         let slot = &store.services[&self.watch.key];

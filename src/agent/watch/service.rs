@@ -54,9 +54,9 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
         };
         let request = SubscribeRequest {
             service: Some(super::service(context, &watch.key)),
-            // Given any revision, a server that has just started withholds an empty list until the
-            // providers have had time to re-register. The real revision could be ahead of its
-            // clock.
+            // With any nonzero revision, a newly started server withholds an empty list until
+            // providers have had time to re-register. Send 1, because the real revision could be
+            // ahead of the server's clock.
             after_revision: last_list().is_some().into(),
             ..SubscribeRequest::default()
         };
@@ -65,7 +65,8 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
     watch.run(attempt).await;
 }
 
-/// False also if the agent may not list the services of the group.
+/// Whether the server lists the service. Returns false if the agent lacks permission to list the
+/// group.
 async fn is_listed(watch: &Watch, connection: &Connection) -> Result<bool, CallError> {
     for page in 1.. {
         match list(watch, connection, page).await {
