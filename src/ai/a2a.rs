@@ -112,7 +112,7 @@ fn registration(cx: &Context) -> Result<Option<Registration>> {
     optional(cx, "registrationType").map(Registration::parse).transpose()
 }
 
-/// Nacos' `AgentCardDetailInfo`.
+/// Returns the agent card as Nacos' `AgentCardDetailInfo`.
 async fn query(
     cx: &Context,
     requested: Option<&str>,
@@ -126,7 +126,8 @@ async fn query(
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
     let encode = |content: Content| {
-        // An earlier release may have stored it with fewer of the other form's members.
+        // Complete the card again: an earlier release may have stored fewer members of the other
+        // A2A version.
         let mut card = Content::new(content.card, content.registration)?.into_json();
         let names = endpoints::ADDRESS_MEMBERS.into_iter().chain(["registrationType"]);
         let variable = names.map(|name| (name, document::remove(&mut card, name))).collect();
@@ -175,8 +176,8 @@ async fn add_version(
     Resources::<Agent>::new(cx).save(&name, content, add).await.map(drop)
 }
 
-/// Every replica of an agent releases its card when it starts, so a version that exists is no
-/// error.
+/// Releases a card. An existing version is not an error, because every replica of an agent releases
+/// its card at startup.
 async fn release(cx: &Context) -> Result<Value> {
     let content =
         Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service)).await?;
@@ -233,7 +234,7 @@ async fn update(cx: &Context) -> Result<Response> {
     Ok(Response::ok())
 }
 
-/// As in Nacos, deleting what does not exist succeeds.
+/// Deletes an agent or one version. As in Nacos, succeeds if it does not exist.
 async fn delete(cx: &Context) -> Result<Response> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
     let Some(record) = resources.find(name).await? else { return Ok(Response::ok()) };

@@ -47,7 +47,7 @@ async fn search(cx: &Context) -> Result<Response> {
     search::page::<AgentSpec>(cx, "keyword").await
 }
 
-/// A card whose resources have no content.
+/// Returns a version's card without the content of its resources.
 async fn version_meta(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
     read::card::<AgentSpec>(cx, &record, read::select(&record, cx.param("version"))?, false).await
@@ -130,7 +130,7 @@ impl BundleType for AgentSpec {
         crate::settings().agentspec_upload_bytes
     }
 
-    /// Clients use the name for a directory.
+    /// Checks that the name is safe as a directory name, because clients use it as one.
     fn check_name(name: &str) -> Result<()> {
         let is_forbidden = |character: char| character.is_control() || "/\\:".contains(character);
         let is_valid = name.chars().count() <= NAME_CHARS_MAX
@@ -161,7 +161,7 @@ impl BundleType for AgentSpec {
         Ok(Manifest {
             name: text(&manifest["worker"]["suggested_name"]),
             description: text(&manifest["description"]).unwrap_or_default(),
-            // The manifest's `version` is that of its format.
+            // The manifest's `version` member is the format version, so it is ignored.
             versions: Vec::new(),
             tags,
         })

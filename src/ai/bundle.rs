@@ -1,4 +1,4 @@
-//! What skills and agent specs have in common: a version is a directory with one main file.
+//! Code shared by skills and agent specs. Each version is a bundle: a directory with one main file.
 
 pub mod archive;
 pub mod content;
@@ -32,7 +32,7 @@ pub struct Manifest {
 
 pub trait BundleType: ResourceType<Content = Bundle> {
     const MAIN_FILE: &'static str;
-    /// Where the main file has the name, for error messages.
+    /// The location of the name in the main file, for error messages.
     const NAME_SOURCE: &'static str;
     /// The form field with the JSON form of a bundle, called a card.
     const CARD_FIELD: &'static str;
@@ -45,7 +45,8 @@ pub trait BundleType: ResourceType<Content = Bundle> {
 
     fn manifest(text: &str, files: &Files) -> Result<Manifest>;
 
-    /// The main file for a card, which may have its name and description as members only.
+    /// Builds the main file from a card, which may specify the name and description only as
+    /// members.
     fn main_text(text: String, name: &str, description: &str) -> String;
 
     /// Size of the config that stores a file.

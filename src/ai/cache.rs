@@ -1,8 +1,8 @@
 //! Caches data that reads derive from stored contents. Keys contain the digests of those contents,
 //! so no entry is ever stale. Permissions, scopes and endpoints are never cached.
 //!
-//! There are two generations. A hit moves an entry to the young one; when that is full, or after a
-//! minute, the old one is dropped.
+//! The cache has two generations. A hit moves an entry to the young generation. The old generation
+//! is dropped when the young one is full, and every minute.
 
 use crate::work::{self, KeyedLocks};
 use crate::{Result, metrics};
@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Size of a generation: at most this, and a share of the memory for buffers.
+/// A generation's size is limited to this many bytes and to a share of the buffer memory.
 const GENERATION_BYTES_MAX: u64 = 32 << 20;
 const GENERATION_SHARE: u64 = 16;
 
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_is_bounded_and_recent_entries_are_kept() {
+    fn cache_is_bounded_and_keeps_recently_used_entries() {
         const BYTES_MAX: usize = 5_000;
         let (mut cache, entry) = (Cache::default(), Rc::new(Entry::from_bytes(vec![0; 1_000])));
         for index in 0..100 {

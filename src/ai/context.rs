@@ -18,8 +18,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::rc::Rc;
 
-/// A parameter's tree may take this share of the memory for buffers. The margin ensures that what
-/// is stored can be read back when less memory is free.
+/// A parsed parameter may use at most 1/N of the buffer memory. The margin ensures that stored data
+/// can be read back when less memory is free.
 const TREE_SHARE: u64 = 8;
 
 /// Maximum items per page.
@@ -29,7 +29,7 @@ const PAGE_SIZE_MAX: usize = 500;
 pub enum Caller {
     /// Authentication is off for this API, so everything is visible.
     Unauthenticated,
-    /// No credentials, where that is allowed. Reads public resources only.
+    /// A caller without credentials on a route that allows it. May read only public resources.
     Anonymous,
     User(Subject),
 }
@@ -73,7 +73,7 @@ pub struct AuthorizedRequest {
     pub session: Session,
     pub caller: Caller,
     pub action: Action,
-    /// Whether it changes replicated state.
+    /// Whether the request changes replicated state.
     pub is_durable: bool,
     pub parameters: Parameters,
 }
@@ -106,7 +106,7 @@ impl Context {
         &self.namespace
     }
 
-    /// The same request in another namespace.
+    /// A copy of this context for another namespace.
     pub fn in_namespace(&self, id: &str) -> Self {
         Self { namespace: namespace(id).to_owned(), shared: Rc::clone(&self.shared) }
     }
@@ -168,7 +168,7 @@ impl Context {
         text.trim().parse().map(Some).map_err(invalid)
     }
 
-    /// JSON in a form field, or a member of the gRPC request. `null` counts as absent.
+    /// Parses a JSON form field or a member of the gRPC request. `null` counts as absent.
     pub async fn json<T: DeserializeOwned + Send + 'static>(
         &self,
         name: &'static str,
@@ -290,7 +290,8 @@ impl Context {
             }
     }
 
-    /// A hint for the console. It ignores the policy service.
+    /// Whether the caller may write the resource. Only a hint for the console: it ignores the
+    /// policy service.
     pub fn is_writable(&self, record: &Record) -> bool {
         let resource = for_ai(&record.namespace, &record.name);
         self.is_visible(record) && self.check_permissions(Action::Write, &resource).is_ok()

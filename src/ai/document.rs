@@ -91,7 +91,7 @@ pub fn compact(members: Value) -> Value {
     object
 }
 
-/// An object with those of the named members that `object` has.
+/// Copies the named members of `object` into a new object.
 pub fn pick(object: &Value, names: &[&str]) -> Value {
     compact(names.iter().map(|name| (*name, object[name].clone())).collect())
 }
@@ -122,7 +122,7 @@ pub fn port(path: &str, value: &Value) -> Result<u16> {
     port.ok_or_else(|| Error::invalid(format!("`{path}` must be a port from 1 to 65535")))
 }
 
-/// A host name or an IP address; an IPv6 address loses its brackets.
+/// Parses a host name or an IP address, and strips the brackets of an IPv6 address.
 pub fn host(path: &str, value: &Value) -> Result<String> {
     let host = text(value).ok_or_else(|| Error::missing(path))?.trim_matches(['[', ']']);
     let is_name = (1..=253).contains(&host.len())

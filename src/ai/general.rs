@@ -23,7 +23,7 @@ pub fn routes() -> Vec<Route> {
         "/agents/endpoints",
         "/agents/endpoints/heartbeat",
     ];
-    // A 403 would make the client log in again.
+    // Require only authentication, because a 403 would make the client log in again.
     let unsupported = |path| Route::client(Any, path, rad).action(crate::Action::Read);
     routes.extend(rad_paths.map(|path| unsupported(path).authenticated()));
     routes

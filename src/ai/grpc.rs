@@ -21,7 +21,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::LazyLock;
 
-/// Requests in progress on one core, and the bytes of their bodies.
+/// Per-core limits on in-flight requests and on the total size of their bodies.
 const REQUESTS_MAX: usize = 4_096;
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
@@ -99,7 +99,8 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     .detach();
 }
 
-/// Authenticates before it reads the body, and authorizes before any value is parsed.
+/// Handles one request. Authenticates before reading the body, and authorizes before parsing any
+/// value.
 async fn handle(backend: Backend, request: Request) -> Result<Json> {
     let Request { rpc, body, credentials, peer, client_ip, connection } = request;
     let (authenticator, credentials) = (backend.authenticator.clone(), credentials.borrowed());
@@ -169,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_in_progress_are_limited() {
+    fn permits_limit_in_flight_requests_and_bytes() {
         let load = Rc::default();
         let large = Permit::acquire(&load, REQUEST_BYTES_MAX + 1).expect("one always fits");
         assert!(Permit::acquire(&load, 1).is_none());

@@ -34,7 +34,7 @@ const NAME_CHARS_MAX: usize = 256;
 /// Memory of a parsed record and its copies, as a multiple of its JSON.
 const RECORD_EXPANSION: usize = 16;
 
-/// Records that a list parses before it lets other tasks run.
+/// The number of records that a list request parses before yielding.
 const RECORDS_PER_STEP: usize = 32;
 
 /// The type-specific parts of the resource lifecycle.
@@ -50,7 +50,7 @@ pub trait ResourceType: 'static {
     /// The parameter that names a resource.
     const NAME_FIELD: &'static str;
     const DEFAULT_SCOPE: Scope = Scope::Public;
-    /// Contents may have megabytes, and are typed structures instead of trees.
+    /// True if contents can be megabytes in size and are typed structures rather than JSON trees.
     const IS_LARGE: bool = false;
 
     /// The configs of a published version in Nacos' layout. Their keys may depend only on the
@@ -71,8 +71,8 @@ pub trait ResourceType: 'static {
         Vec::new()
     }
 
-    /// Whether the configs at [`ResourceType::index_keys`] belong to the resource in this state.
-    /// Otherwise they are an application's, and are neither replaced nor removed.
+    /// Whether the configs at [`ResourceType::index_keys`] belong to this resource. If not, they
+    /// belong to an application and are neither replaced nor removed.
     fn owns_index(record: &Record) -> bool {
         record.resolve(None, None).is_some()
     }
@@ -97,7 +97,8 @@ pub trait ResourceType: 'static {
         Ok(Vec::new())
     }
 
-    /// A resource as Nacos' layout describes it. `existing` is its record, if it has one.
+    /// Builds a record from the configs in Nacos' layout. The last argument is the stored record,
+    /// if any.
     fn foreign_record(
         _store: &Store,
         _namespace: &str,
@@ -123,7 +124,7 @@ pub trait ResourceType: 'static {
     }
 }
 
-/// A record, and the MD5 to replace it by CAS; `None` if it is not stored.
+/// A record with the MD5 of its config, for CAS. The MD5 is `None` if the record is not stored.
 struct Snapshot {
     record: Record,
     md5: Option<String>,
@@ -152,7 +153,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         self.find(name).await?.ok_or_else(|| T::not_found(name))
     }
 
-    /// Like [`Resources::find`], but fails as a save of this name would.
+    /// Like [`Resources::find`], but fails if the caller could not save a resource with this name.
     pub async fn find_for_write(&self, name: &str) -> Result<Option<Record>> {
         check_name::<T>(name)?;
         self.cx.authorize(Action::Write, name).await?;
@@ -270,7 +271,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         Ok(Some(Snapshot { record, md5: Some(stored.md5) }))
     }
 
-    /// Whether this node has a record, but not yet the index that was written with it.
+    /// Whether the index is stale: this node has the record, but not yet the index that was written
+    /// with it.
     fn is_outdated(&self, foreign: &Record, record: &Record) -> bool {
         let modified_ms = |key: &Key| self.cx.store().modified_ms(&record.namespace, key);
         self.cx.store().may_lag() && {
@@ -282,7 +284,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
 
     /// Adds the versions that another program has written in Nacos' layout.
     fn with_foreign(&self, mut record: Record) -> Result<Record> {
-        // While work is pending, that layout may still list deleted versions.
+        // While work is pending, Nacos' layout may still list deleted versions.
         if record.pending.is_some() {
             return Ok(record);
         }
@@ -311,7 +313,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 }
 
-/// Lets other requests run, and fails if a loop has exhausted the memory.
+/// Yields to other requests every `RECORDS_PER_STEP` iterations, and then fails if memory is
+/// exhausted.
 async fn yield_periodically(index: usize) -> Result<()> {
     if (index + 1).is_multiple_of(RECORDS_PER_STEP) {
         nacre_runtime::executor::sleep(std::time::Duration::from_micros(100)).await;
@@ -320,7 +323,7 @@ async fn yield_periodically(index: usize) -> Result<()> {
     Ok(())
 }
 
-/// `None` for damaged data. A temporary error stays an error.
+/// Maps errors from damaged data to `None`, and propagates retryable errors.
 fn unless_damaged<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.is_busy() => Err(error),

@@ -59,7 +59,7 @@ impl ResourceType for Mcp {
         endpoints::services(&record.namespace, content)
     }
 
-    /// The index is named after the server's unique ID.
+    /// Always true, because the index is named after the server's unique ID.
     fn owns_index(_: &Record) -> bool {
         true
     }

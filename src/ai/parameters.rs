@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub struct Parameters {
     /// The form of an HTTP request, or the members of a gRPC request that are strings.
     pub values: Vec<(String, Arc<str>)>,
-    /// The other members of a gRPC request, as JSON.
+    /// The non-string members of a gRPC request, as JSON.
     pub structured: Vec<(String, Arc<str>)>,
     pub files: Vec<Part>,
     pub headers: HeaderMap,
@@ -48,7 +48,7 @@ impl Parameters {
     }
 }
 
-/// The start of a parser's error, which may quote a value of any length.
+/// The parser's error message, truncated because it may quote a value of any length.
 pub fn reason(error: &serde_json::Error) -> String {
     error.to_string().chars().take(256).collect()
 }

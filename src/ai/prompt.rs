@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fixture_round_trips() {
+    fn prompt_content_round_trips_through_json() {
         let fixture: Value = serde_json::from_str(include_str!("testdata/prompt.json")).unwrap();
         assert_eq!(json!(Content::deserialize(&fixture).unwrap()), fixture);
     }

@@ -76,7 +76,7 @@ pub enum Transition {
 }
 
 impl Transition {
-    /// The last segment of its route.
+    /// The last path segment of the transition's route.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Submit => "submit",
@@ -88,7 +88,7 @@ impl Transition {
         }
     }
 
-    /// The states that it starts from, and the resulting state.
+    /// The allowed source states, and the target state.
     fn states(self) -> (&'static [Status], Status) {
         use Status::{Draft, Offline, Online, Reviewed, Reviewing};
         match self {
@@ -120,12 +120,12 @@ pub struct Version {
     pub commit_message: String,
     pub create_time: u64,
     pub update_time: u64,
-    /// When it first went online; 0 before that.
+    /// The time at which the version first went online, or 0.
     pub publish_time: u64,
     /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub extra: Map<String, Value>,
-    /// `None`: the content exists only in Nacos' layout.
+    /// `None` if the content exists only in Nacos' layout.
     pub content: Option<Blob>,
 }
 
@@ -133,7 +133,8 @@ pub struct Version {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RetiredVersion {
     pub version: Version,
-    /// [`Record::extra`] at the time, from which the names of its configs are derived.
+    /// [`Record::extra`] at the time of retirement. The names of the version's configs are derived
+    /// from it.
     pub extra: Map<String, Value>,
 }
 
@@ -197,12 +198,13 @@ pub struct Record {
     pub owner: String,
     pub scope: Scope,
     pub description: String,
-    /// Where the resource was imported from.
+    /// The source from which the resource was imported.
     pub from: String,
     pub biz_tags: Vec<String>,
     /// Label to version, including [`LATEST`].
     pub labels: BTreeMap<String, String>,
-    /// Oldest first. A record without versions is the tombstone of a deleted resource.
+    /// The versions, oldest first. A record without versions is the tombstone of a deleted
+    /// resource.
     pub versions: Vec<Version>,
     /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
@@ -440,7 +442,7 @@ mod tests {
     const FIXTURE: &str = include_str!("testdata/record.json");
 
     #[test]
-    fn the_fixture_round_trips() {
+    fn record_round_trips_through_json() {
         let record = Record::parse(FIXTURE).unwrap();
         assert_eq!(record.resolve(None, Some("stable")).unwrap().version, "1.0.0");
         assert_eq!(record.editing().unwrap().version, "1.1.0");

@@ -24,7 +24,7 @@ const LIMIT_MAX: i64 = 100;
 enum Api {
     /// `/v0`, as in Nacos: names and descriptions are served as they are stored.
     Nacos,
-    /// `/v0.1`, whose clients validate them.
+    /// `/v0.1`, whose clients validate names and descriptions against the schema.
     Official,
 }
 
@@ -60,7 +60,8 @@ fn is_served(record: &Record) -> bool {
     record.scope == Scope::Public && record.resolve(None, None).is_some()
 }
 
-/// `None` for a version with the status `deleted`, unless the request includes those.
+/// Encodes one version as a registry entry. Returns `None` for a `deleted` version, unless the
+/// request includes deleted ones.
 async fn entry(
     cx: &Context,
     api: Api,
@@ -128,7 +129,8 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     let name_matches =
         |name: &str| has_text(name) || api == Api::Official && has_text(&schema::qualified(name));
     let (mut records, mut names) = (records(cx, name_matches).await?, HashSet::new());
-    // The other routes address a server by its name alone, and find the first.
+    // Keep only the first server of each name, because the other routes look up by name and find
+    // that one.
     records.retain(|record| api == Api::Nacos || names.insert(schema::qualified(&record.name)));
     let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
     let matched: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
@@ -147,8 +149,8 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     Ok(page(servers, metadata))
 }
 
-/// The index at which a cursor continues. It names the next entry, so that changes before that
-/// entry skip nothing. A number is an offset, as in Nacos.
+/// The index at which to resume listing. A cursor names the next entry, so earlier insertions and
+/// deletions skip nothing. A numeric cursor is an offset, as in Nacos.
 fn position(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result<usize> {
     let cursor = cursor.unwrap_or("0");
     if let Ok(offset) = cursor.parse() {

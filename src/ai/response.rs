@@ -18,7 +18,7 @@ const JSON: &str = "application/json";
 /// The start of Nacos' `Result` envelope.
 pub const ENVELOPE: &[u8] = br#"{"code":0,"message":"success","data":"#;
 
-/// A JSON object that starts with cached members, followed by those of one request.
+/// A JSON object made of cached members followed by per-request members.
 #[derive(Debug)]
 pub struct Document {
     cached: Bytes,
@@ -55,7 +55,7 @@ pub struct Response {
     status: StatusCode,
     headers: HeaderMap,
     body: Bytes,
-    /// It reports an error despite its status.
+    /// True if the body reports an error despite a success status.
     has_failed: bool,
 }
 
@@ -157,7 +157,7 @@ impl Response {
         self
     }
 
-    /// Call on the request's core.
+    /// Converts the response to a [`Reply`]. Must be called on the request's core.
     pub fn into_reply(self) -> Reply {
         if self.has_failed {
             nacre_node::audit::mark_failed();

@@ -73,12 +73,12 @@ impl Route {
         }
     }
 
-    /// Below `/v3/client/ai`.
+    /// A route under `/v3/client/ai`.
     pub fn client(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         Self::new(&[Surface::Client], verb, path, handler)
     }
 
-    /// Below `/v3/admin/ai` and `/v3/console/ai`.
+    /// A route under both `/v3/admin/ai` and `/v3/console/ai`.
     pub fn admin(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         Self::new(&[Surface::Admin, Surface::Console], verb, path, handler)
     }
@@ -91,7 +91,7 @@ impl Route {
         Self::new(&[Surface::Console], verb, path, handler)
     }
 
-    /// On the registry port, where every caller is anonymous.
+    /// A route on the registry port, where every caller is anonymous.
     pub fn registry(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         let route = Self::new(&[Surface::Registry], verb, path, handler);
         Self { requirement: Requirement::Nothing, ..route }
@@ -117,8 +117,8 @@ impl Route {
         Self { allows_anonymous: settings().anonymous, ..self }
     }
 
-    /// Requires only authentication. For a handler that shows no resource, or accesses resources
-    /// only through `Resources`, which checks each name.
+    /// Requires only authentication. Suits handlers that expose no resource, or that access
+    /// resources only through `Resources`, which authorizes each name.
     pub fn authenticated(self) -> Self {
         Self { requirement: Requirement::Authentication, ..self }
     }
@@ -128,7 +128,7 @@ impl Route {
         Self { resource: Some(name.leak()), ..self }
     }
 
-    /// Its effect is not replicated by Raft, so it needs no quorum.
+    /// Marks a write that is not replicated by Raft and therefore needs no quorum.
     pub fn ephemeral(self) -> Self {
         Self { is_ephemeral: true, ..self }
     }
@@ -247,13 +247,13 @@ pub struct Rpc {
     pub response: &'static str,
     pub action: Action,
     pub name_field: &'static str,
-    /// Whether it changes replicated state.
+    /// Whether the request changes replicated state.
     pub is_durable: bool,
     pub handler: Handler<Json>,
 }
 
 impl Rpc {
-    /// `handler` returns the members of the response.
+    /// Defines a request type whose `handler` returns the members of the response.
     pub fn new(
         request: &'static str,
         response: &'static str,
@@ -280,7 +280,8 @@ impl Rpc {
         Self { request, response, action: Action::Read, name_field, is_durable: false, handler }
     }
 
-    /// Its effect ends with the connection: it needs no quorum and has no audit record.
+    /// Marks a write whose effect ends with the connection. It needs no quorum and has no audit
+    /// record.
     pub fn ephemeral(self) -> Self {
         Self { is_durable: false, ..self }
     }

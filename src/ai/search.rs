@@ -59,7 +59,8 @@ pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
     Ok(records)
 }
 
-/// The description that clients see. That of the record may come from a draft.
+/// The latest version's description, which clients see. The record's own description may come from
+/// a draft.
 pub fn description(record: &Record) -> &str {
     let published = record.latest().and_then(|version| version.extra.get("description"));
     published.and_then(Value::as_str).unwrap_or(&record.description)

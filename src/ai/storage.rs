@@ -9,7 +9,7 @@ use nacre_shards::config::class::{ConfigClass, INTERNAL_GROUPS};
 use nacre_shards::config::entry::Entry;
 use serde_json::{Value, json};
 
-/// A permission name below `console/` is never granted to other users.
+/// A resource name under `console/` can be accessed only by administrators.
 const RESOURCE: &str = "console/ai-storage";
 
 /// The config types that the registry uses.
@@ -71,7 +71,8 @@ async fn list(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-/// `null` if there is none, because 404 identifies a server without this route.
+/// Returns a stored config, or `null` if it is missing. A 404 would mean that the server lacks this
+/// route.
 async fn get(cx: &Context) -> Result<Response> {
     let entry = cx.store().entry(cx.namespace(), &key(cx)?);
     Ok(Response::data(entry.and_then(|entry| describe(&entry, true))))

@@ -36,7 +36,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// A CAS succeeds if the config is absent or has the given MD5. No content has this one.
+/// A CAS succeeds if the config is absent or has the given MD5. No content has this MD5, so it
+/// means "only if absent".
 const ABSENT_MD5: &str = "00000000000000000000000000000000";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -81,7 +82,7 @@ pub struct StoredConfig {
 #[derive(Debug, Clone, Copy)]
 pub enum Precondition<'a> {
     Absent,
-    /// As in Nacos, this also holds if the config is absent.
+    /// The config has this MD5 or, as in Nacos, is absent.
     Md5(&'a str),
 }
 
@@ -271,7 +272,7 @@ impl Store {
             let message = format!("{name} exceeds the config size limit of {bytes_max} bytes");
             return Err(Error::too_large(message));
         }
-        // The first character that is not blank stands for the content, which is not copied.
+        // Validate with only the first non-blank character, to avoid copying the content.
         let sample = file.content.trim_start().chars().take(1).collect();
         let request = publish_request(namespace, file, sample);
         let now = self.now();
@@ -283,7 +284,7 @@ impl Store {
         }
     }
 
-    /// Fails with a conflict if the condition does not hold.
+    /// Writes a config by CAS. Fails with a conflict if the precondition does not hold.
     pub async fn put(
         &self,
         namespace: &str,
@@ -299,7 +300,7 @@ impl Store {
         self.remove_grays(namespace, &file.key).await
     }
 
-    /// Succeeds if the config does not exist.
+    /// Removes a config. Succeeds if it does not exist.
     pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
         self.remove_grays(namespace, key).await?;
         let request = remove_request(namespace, key, None);
@@ -309,7 +310,8 @@ impl Store {
 
     /// Removes the gray releases of a config, which clients would get instead of it.
     pub async fn remove_grays(&self, namespace: &str, key: &Key) -> Result<()> {
-        // Gray releases that an older release accepted for an internal config are never served.
+        // Skip internal configs: their gray releases, which older versions accepted, are never
+        // served.
         let entry = self.entry(namespace, key).filter(|_| !is_internal_group(&key.group));
         let Some(entry) = entry else { return Ok(()) };
         for gray in &*entry.grays {

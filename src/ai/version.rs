@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Rank<'a> {
     Text,
-    /// `v7`.
+    /// A numbered version such as `v7`.
     Numbered(u64),
     /// The version core, whether it is a release, and the pre-release identifiers.
     Semantic([u64; 3], bool, Vec<Identifier<'a>>),
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_ordered() {
+    fn semantic_versions_sort_above_numbered_and_text_versions() {
         let ascending =
             ["1.0", "beta", "v2", "v10", "1.0.0-2", "1.0.0-10", "1.0.0-rc", "1.0.0", "1.10.0"];
         for pair in ascending.windows(2) {

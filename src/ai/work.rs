@@ -20,7 +20,8 @@ use tokio::sync::Mutex;
 /// Larger documents are processed in a job.
 pub const INLINE_BYTES_MAX: usize = 32 << 10;
 
-/// Trees that may exist at a time: the parsed one, and those built from it.
+/// The number of trees that may exist at once for one document: the parsed one, and those built
+/// from it.
 pub const COPIES: usize = 3;
 
 /// Memory of a parsed object, array, element and member, apart from the bytes of its strings.
@@ -79,7 +80,7 @@ pub fn reserve(bytes: usize) -> Result<Reservation> {
     })
 }
 
-/// Fails once the memory is exhausted. For loops that collect many small items.
+/// Fails if memory is exhausted. Call it in loops that collect many small items.
 pub fn check_memory() -> Result<()> {
     reserve(heap::UNCHECKED_BYTES + 1).map(drop)
 }

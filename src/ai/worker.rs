@@ -57,7 +57,7 @@ impl Session {
 pub struct CoreHandle(mpsc::Sender<CoreCall>);
 
 impl CoreHandle {
-    /// Runs `call` on the core. It must be short.
+    /// Runs `call` on the core. `call` must be short, because it blocks the event loop.
     pub async fn call<F: Future<Output: Send + 'static> + 'static>(
         &self,
         call: impl FnOnce(Rc<Session>) -> F + Send + 'static,
@@ -99,7 +99,7 @@ pub async fn run<T: Send + 'static>(
     response.await.map_err(|_| cancelled())?
 }
 
-/// The queue of the thread, which the first request starts.
+/// Returns the queue of the `ai` thread, and starts the thread on first use.
 async fn thread() -> Result<&'static mpsc::Sender<Start>> {
     if let Some(thread) = THREAD.get() {
         return Ok(thread);
@@ -113,7 +113,8 @@ async fn thread() -> Result<&'static mpsc::Sender<Start>> {
             start();
         }
     };
-    // A thread that a core starts would inherit its CPU.
+    // Spawn from the blocking thread, because a thread that a core starts would inherit the core's
+    // CPU affinity.
     let spawn = move || executor::spawn_thread("ai", None, serve).is_ok();
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));

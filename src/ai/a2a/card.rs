@@ -63,9 +63,9 @@ const CARD: JsonType = Object(&[
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Registration {
-    /// The card as published.
+    /// The addresses in the published card.
     Url,
-    /// The live endpoints of its version.
+    /// The live endpoints registered for the card's version.
     Service,
 }
 
@@ -96,7 +96,8 @@ impl Content {
         if cx.param("agentName").is_some_and(|param| param != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
         }
-        // Completing a card multiplies its interfaces and security schemes.
+        // Completing a card duplicates its interfaces and security schemes, so reserve extra
+        // memory.
         let complete = move || {
             let bytes = work::tree_bytes(card.to_string().as_bytes());
             let _reservation = work::reserve(bytes.saturating_mul(2 * work::COPIES))?;
@@ -208,7 +209,7 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
     fill(card, "url", main["url"].clone());
     fill(card, "preferredTransport", main["protocolBinding"].clone());
     fill(card, "protocolVersion", main["protocolVersion"].clone());
-    // A second pass must change nothing, so the defaults that were just set are applied too.
+    // Apply the new defaults here too, so that completion is idempotent.
     card["additionalInterfaces"] =
         additional.iter().map(|interface| complete_interface(interface, card)).collect();
     card["supportedInterfaces"] = supported.into();

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 const BATCH_MAX: usize = 1000;
 
-/// Memory of the interfaces that describe one instance.
+/// Memory reserved for the interfaces of one instance.
 const INSTANCE_BYTES: usize = 4_096;
 
 /// The members of a card that [`inject`] reads and replaces.

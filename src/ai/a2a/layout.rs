@@ -14,7 +14,8 @@ const CARD_GROUP: &str = "agent-version";
 
 const ENCODED_PREFIX: &str = "____:";
 
-/// A name as part of a data ID or service name: `Nacos Agent` becomes `____:Nacos_032Agent`.
+/// Encodes a name for use in a data ID or service name: `Nacos Agent` becomes
+/// `____:Nacos_032Agent`.
 pub fn encode(name: &str) -> String {
     let is_kept = |it: char| it.is_alphabetic() || "-.:".contains(it);
     if name.chars().all(is_kept) {
@@ -74,8 +75,8 @@ pub fn version_details(record: &Record) -> Value {
     record.online().map(detail).collect()
 }
 
-/// Checks that a version's configs would replace nothing else. Applications may use these group
-/// names too, and version `c` of `a-b` has the data ID of version `b-c` of `a`.
+/// Checks that a version's configs would not overwrite unrelated configs. Applications may use the
+/// same groups, and data IDs can collide: version `c` of `a-b` and version `b-c` of `a`.
 pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> Result<()> {
     let keys = [(index_key(name), "versionDetails"), (card_key(name, version), "version")];
     for (key, member) in keys {

@@ -12,13 +12,13 @@ use zip::result::ZipError;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
-/// Entries of an archive, including directories and the files that macOS adds.
+/// Maximum entries in an archive, including directories and the files that macOS adds.
 const ENTRIES_MAX: usize = 4_000;
 
-/// End-of-directory records in an archive. Each uncompressed archive inside it adds one.
+/// Maximum end-of-directory records in an archive. Each uncompressed nested archive adds one.
 const END_RECORDS_MAX: usize = 64;
 
-/// Total size of the files in an archive.
+/// Maximum total size of the unpacked files.
 const UNPACKED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Copies of the unpacked bytes that an upload holds: the files, their encoding and the commands.

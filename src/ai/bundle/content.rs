@@ -14,10 +14,10 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use zip::CompressionMethod;
 
-/// Files of one version. Each becomes a config.
+/// Maximum files per version. Each file becomes a config.
 const FILES_MAX: usize = 500;
 
-/// Size of the main file, which is parsed.
+/// Maximum size of the main file, which must be parsed.
 const MAIN_BYTES_MAX: usize = 1024 * 1024;
 
 const DESCRIPTION_CHARS_MAX: usize = 2_048;
@@ -26,7 +26,7 @@ const DESCRIPTION_CHARS_MAX: usize = 2_048;
 pub struct Bundle {
     pub name: String,
     pub description: String,
-    /// By path; includes the main file.
+    /// All files by path, including the main file.
     pub files: BTreeMap<String, EncodedFile>,
 }
 
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fixture_round_trips() {
+    fn bundle_and_summary_round_trip_through_json() {
         let fixture: Value = serde_json::from_str(include_str!("../testdata/bundle.json")).unwrap();
         let bundle = Bundle::deserialize(&fixture["content"]).unwrap();
         let summary = VersionSummary::deserialize(&fixture["extra"]).unwrap();

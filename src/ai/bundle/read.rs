@@ -15,7 +15,8 @@ use zip::CompressionMethod;
 /// Characters that are percent-encoded in a URL's path segment and in a file name.
 pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
-/// The version for an admin request, in any status: the named one, or the latest, or the newest.
+/// Selects the version for an admin request, regardless of status: the named one, else the one
+/// labelled latest, else the newest.
 pub fn select<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Version> {
     let selected = match version {
         Some(version) => record.version(version),
@@ -25,7 +26,7 @@ pub fn select<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Versi
     selected.ok_or_else(|| Error::not_found(format!("{} has no version {version}", record.name)))
 }
 
-/// The version for a client request: by `version`, else by `label`, else the latest. It is online.
+/// Selects the online version for a client request: by `version`, else by `label`, else the latest.
 pub fn resolve<'a>(cx: &Context, record: &'a Record) -> Result<&'a Version> {
     let (version, label) = (cx.param("version"), cx.param("label"));
     record.resolve(version, label).ok_or_else(|| {
@@ -34,7 +35,8 @@ pub fn resolve<'a>(cx: &Context, record: &'a Record) -> Result<&'a Version> {
     })
 }
 
-/// The value that clients compare. It also changes when a label moves to equal content.
+/// The MD5 that clients use to detect changes. It also changes when a label moves to another
+/// version with equal content.
 pub fn md5(version: &Version) -> String {
     let digest = version.extra.get("digest").and_then(Value::as_str).unwrap_or_default();
     md5_hex(format!("{}\n{digest}", version.version).as_bytes())
@@ -48,7 +50,8 @@ pub fn attachment(file_name: &str) -> String {
     format!("attachment; filename=\"{ascii}\"; filename*=UTF-8''{encoded}")
 }
 
-/// Responds to a client with 304 or with `body`. `headers` name the MD5 and the version.
+/// Responds with 304 if the client's copy is current, otherwise with `body`. The array holds the
+/// names of the MD5 and version headers.
 pub async fn conditional(
     cx: &Context,
     version: &Version,

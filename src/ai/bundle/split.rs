@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub struct SplitArchive {
-    /// The files of each bundle, by its directory. A directory is empty or ends with `/`.
+    /// The files of each bundle, keyed by its directory. A key is empty or ends with `/`.
     pub bundles: BTreeMap<String, Files>,
     /// The paths of the files outside all bundles.
     pub others: Vec<String>,
@@ -19,7 +19,8 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 }
 
 impl SplitArchive {
-    /// A main file inside another bundle is an ordinary file of that bundle.
+    /// Splits the files into bundles. A main file nested inside another bundle is an ordinary file
+    /// of that bundle.
     pub fn new(files: Files, main_file: &str) -> Self {
         let roots: BTreeSet<String> = files
             .keys()

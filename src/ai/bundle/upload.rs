@@ -13,7 +13,7 @@ use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// Bundles in a batch, which are saved one after the other within one request.
+/// Maximum bundles per batch. They are saved sequentially within one request.
 const BATCH_MAX: usize = 100;
 
 const NO_PERMISSION: &str = "NO_PERMISSION";
@@ -48,7 +48,7 @@ fn normalize_version(text: &str) -> Option<String> {
     is_valid.then(|| format!("{numbers}{}{suffix}", ".0".repeat(3 - parts.len())))
 }
 
-/// The first requested version that is available, else that of the draft, else the next one.
+/// The first available version in `requested`, else the draft's version, else the next version.
 fn target_version(record: &Record, requested: &[String]) -> String {
     let draft = record.editing().map(|draft| &draft.version);
     let is_available = |candidate: &String| {
@@ -60,7 +60,7 @@ fn target_version(record: &Record, requested: &[String]) -> String {
     available.or_else(|| draft.cloned()).unwrap_or_else(|| record.next_version())
 }
 
-/// What an upload does if there is a draft.
+/// Whether an upload may overwrite an existing draft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Overwrite {
     Never,

@@ -1,4 +1,4 @@
-//! Decides which addresses a URL from a user may reach.
+//! Decides which addresses a user-supplied URL may connect to.
 
 use nacre_shards::health::policy::{Network, Policy};
 use std::net::{IpAddr, Ipv4Addr};
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_can_allow_private_ranges_but_no_metadata_service() {
+    fn allowlist_admits_private_ranges_but_never_metadata_addresses() {
         check("10.1.2.3 ::ffff:10.1.2.3 ::1", &["10.1.0.0/16", "::1"], true);
         check("10.2.0.1 127.0.0.1", &["10.1.0.0/16", "::1"], false);
         let never = "169.254.169.254 ::ffff:169.254.169.254 168.63.129.16 fd00:ec2::254 0.0.0.0";

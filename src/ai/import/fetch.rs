@@ -16,10 +16,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::Builder;
 use std::time::{Duration, Instant};
 
-/// Imports in progress on this node. Each occupies a thread.
+/// Maximum concurrent imports on this node. Each occupies a thread.
 const IMPORTS_MAX: usize = 4;
 
-/// Total size of all response bodies of one import.
+/// Maximum total size of the response bodies of one import.
 const BYTES_MAX: usize = 10 << 20;
 
 /// Timeouts for a whole import, and for each connection attempt, read and write.
@@ -28,7 +28,7 @@ const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 static IMPORTS: AtomicUsize = AtomicUsize::new(0);
 
-/// Messages never contain a response body or a URL's query.
+/// An import failure. Its message never contains a response body or a URL's query.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     #[error("{IMPORTS_MAX} imports are in progress on this node; retry later")]
@@ -77,7 +77,8 @@ impl From<http::Error> for FetchError {
     fn from(error: http::Error) -> Self {
         match RequestError::new(error, IO_TIMEOUT, TIMEOUT) {
             RequestError::Io(error) => match error.kind() {
-                // An OS error, such as one caused by a firewall, has a code.
+                // A denial by the OS, such as a firewall, has an error code; one by the address
+                // filter does not.
                 ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
                     Self::PrivateAddress
                 }
@@ -95,8 +96,9 @@ impl From<io::Error> for FetchError {
     }
 }
 
-/// Runs `import` against one server on a thread of its own. With `private`, only public addresses
-/// and those ranges are reachable; without it, the operator has chosen the server.
+/// Runs `import` against one server on a dedicated thread. If `private` is set, only public
+/// addresses and those ranges are reachable. `None` is unrestricted, for servers that the operator
+/// has configured.
 pub async fn run<T: Send + 'static>(
     server: Endpoint,
     private: Option<Arc<[Network]>>,

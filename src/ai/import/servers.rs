@@ -78,7 +78,7 @@ async fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
         let name = text(&item["externalId"]).or(text(&item["name"]));
         let name = name.ok_or_else(|| Error::missing("selectedItems[].externalId"))?;
         let version = text(&item["version"]).unwrap_or("latest");
-        // Both become path segments, which must not lead out of the registry's API.
+        // The name and version become path segments, so reject path traversal.
         if [name, version].iter().any(|segment| segment.split('/').any(|it| it == "..")) {
             return Err(Error::invalid("`selectedItems` must not contain `..`"));
         }

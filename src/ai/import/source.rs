@@ -33,7 +33,7 @@ impl Source {
         url.map(Self).ok_or_else(|| Error::internal(format!("{key} is no http or https URL")))
     }
 
-    /// One page of the latest versions.
+    /// Fetches one page of servers, each in its latest version.
     pub async fn search(self, query: Vec<(&'static str, String)>) -> Result<Value> {
         let page = fetch::run(self.0, None, move |client| get(client, &[], &query)).await?;
         match page["servers"].is_array() {

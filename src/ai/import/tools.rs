@@ -11,7 +11,7 @@ const TOOLS_MAX: usize = 1000;
 /// The version that nacre proposes. The server may choose another; `tools/list` is the same in all.
 const PROTOCOL_VERSION: &str = "2025-06-18";
 
-/// Characters of a server's error message that are passed on.
+/// Maximum characters of a server's error message that are passed to the caller.
 const MESSAGE_CHARS_MAX: usize = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub fn list(
 
 struct Session<'a> {
     client: &'a Client,
-    /// Where messages are posted.
+    /// The URL to which messages are posted.
     url: String,
     headers: Vec<(&'static str, String)>,
     /// With SSE, the stream on which all responses arrive.
@@ -80,7 +80,7 @@ impl Session<'_> {
         self.client.body(response?).map(drop)
     }
 
-    /// Follows the cursors; the import's deadline ends a server that never stops sending them.
+    /// Fetches all pages of the tool list. The import's deadline bounds endless pagination.
     fn tools(&mut self) -> Result<Vec<Value>, FetchError> {
         let (mut tools, mut params) = (Vec::new(), json!({}));
         loop {
@@ -148,7 +148,7 @@ fn unexpected(reason: &str) -> FetchError {
     FetchError::Protocol(reason.to_owned())
 }
 
-/// A stream of server-sent events. Its source limits the size of lines.
+/// A stream of server-sent events. The underlying reader limits the line length.
 struct Events(BufReader<Box<dyn Read>>);
 
 impl Events {

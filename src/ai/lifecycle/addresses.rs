@@ -45,7 +45,7 @@ impl<T: ResourceType> Resources<'_, T> {
             return Ok(());
         }
         if !successors.iter().all(exists) {
-            // The old address serves until the new one is registered.
+            // Keep the old address until the new one is registered.
             pass.remaining.stale_services.insert(stale);
             return Ok(());
         }
@@ -80,7 +80,7 @@ impl<T: ResourceType> Resources<'_, T> {
             match self.content(record, version).await {
                 Ok(content) => services.extend(T::referenced_services(record, &content)),
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
-                // A damaged version is not served.
+                // A damaged version is not served, so its references can be ignored.
                 Err(_) => {}
             }
             yield_periodically(index).await?;

@@ -10,7 +10,7 @@ use nacre_shards::config::entry::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes of one part, unless the config size limit is lower.
+/// Maximum bytes per part, unless the config size limit is lower.
 const PART_BYTES_MAX: usize = 1 << 20;
 
 /// Starts every part after the first, because a config cannot be blank.
@@ -20,15 +20,15 @@ const CONTINUATION: &str = "+";
 /// age exceeds any request duration or clock skew.
 const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 
-/// A record may become visible before its blob: briefly on a follower that applies both together,
-/// and until the next poll of an external database.
+/// Poll interval for a missing blob. A record can be visible before its blob: briefly on a follower
+/// that applies both together, or until the next poll of an external database.
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(100);
 const DATABASE_ARRIVAL_CHECKS: usize = 30;
 
 impl<T: ResourceType> Resources<'_, T> {
     pub(super) async fn write_blob(&self, name: &str, json: &str, sha256: &str) -> Result<Blob> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
-        // The lower bound fits any character.
+        // The lower bound ensures that any UTF-8 character fits into a part.
         let part_bytes = store.content_bytes_max(namespace).clamp(8, PART_BYTES_MAX) - 1;
         let id = format!("{}-{:016x}", self.cx.now_ms(), rand::random::<u64>());
         let mut blob = Blob { id, parts: 0, bytes: json.len(), sha256: sha256.to_owned() };
@@ -47,7 +47,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(blob)
     }
 
-    /// Removes a blob that was never committed. After a failure it remains as an orphan.
+    /// Removes a blob that was never committed. If that fails, the blob remains as an orphan.
     pub(super) async fn discard_blob(&self, name: &str, blob: &Blob) {
         if let Err(error) = self.remove_blob(name, blob).await {
             tracing::debug!(target: "nacre::ai", name, %error, "failed to remove unused content");
@@ -105,7 +105,7 @@ impl<T: ResourceType> Resources<'_, T> {
         };
         let (sha256, bytes) = (blob.sha256.clone(), blob.bytes);
         let decode = move || -> Result<Result<T::Content, String>> {
-            // The JSON, and the strings that are parsed from it.
+            // Reserve memory for the JSON text and for the strings parsed from it.
             let reservation = work::reserve(bytes.saturating_mul(2))?;
             let mut json = String::new();
             for (index, part) in parts.iter().filter_map(|part| part.formal.as_ref()).enumerate() {

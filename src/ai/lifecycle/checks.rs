@@ -70,7 +70,8 @@ impl<T: ResourceType> Resources<'_, T> {
             self.cx.store().entry(&record.namespace, key).is_some()
                 && !record.pending.iter().any(|pending| pending.stale.contains(key))
         };
-        // If the record has changed, the config may belong to it. The commit then fails its CAS.
+        // If the record has changed, the config may belong to its new state. Let the commit fail
+        // its CAS instead.
         let Some(Key { group, data_id }) =
             keys.iter().find(is_taken).filter(|_| self.is_current(old))
         else {

@@ -1,8 +1,8 @@
 //! Reconciles the configs in Nacos' layout with a record.
 //!
-//! Several requests may do this at once, each for the state that it has read. A request that has
-//! written anything therefore checks afterwards that the record is unchanged, and otherwise
-//! repeats its work for the new state. So the last write to each config is for the last state.
+//! Several requests may reconcile concurrently, each for the record state that it has read. After
+//! writing anything, a request checks that the record is unchanged, and otherwise repeats its work
+//! for the new state. The last write to each config thus reflects the final state.
 
 use super::write::{ATTEMPTS_MAX, contention_error};
 use super::{ResourceType, Resources, Snapshot, record_key};
@@ -32,12 +32,12 @@ fn hashed(files: Vec<ConfigFile>) -> Vec<Hashed> {
 pub(super) struct ReconcilePass<'a> {
     pub snapshot: &'a Snapshot,
     pub work: &'a mut PendingWork,
-    /// The configs that this state has, among those of the index and the affected versions.
+    /// The configs of the index and of the affected versions that must exist in this state.
     desired: BTreeSet<Key>,
     pub desired_services: Vec<ServiceRef>,
     /// The services that versions refer to; read when first needed.
     pub references: Option<Vec<Service>>,
-    /// Versions that could not be written. They delay no other work.
+    /// Versions that could not be written. They do not block other work.
     pub failures: Vec<(String, Error)>,
     /// The failed versions that lack a config, and that the index therefore must not list.
     incomplete: Vec<String>,
@@ -64,7 +64,7 @@ impl<'a> ReconcilePass<'a> {
 
 impl<T: ResourceType> Resources<'_, T> {
     /// Completes the pending work of a record, and returns the record. A version that cannot be
-    /// written stays pending, and fails the request only if `is_requested` holds for it.
+    /// written stays pending, and fails the request only if `is_requested` returns true for it.
     pub(super) async fn complete(
         &self,
         mut snapshot: Snapshot,
@@ -94,7 +94,8 @@ impl<T: ResourceType> Resources<'_, T> {
         Err(contention_error())
     }
 
-    /// Replaces the pending work by what remains of it. Returns false if the record has changed.
+    /// Replaces the record's pending work with `remaining`. Returns false if the record has
+    /// changed.
     async fn confirm(&self, snapshot: &Snapshot, remaining: PendingWork) -> Result<bool> {
         let pending = (!remaining.versions.is_empty()).then_some(remaining);
         if snapshot.record.pending == pending && !self.cx.store().may_lag() {
@@ -112,7 +113,7 @@ impl<T: ResourceType> Resources<'_, T> {
         self.cx.store().md5(&record.namespace, &record_key::<T>(&record.name)) == *md5
     }
 
-    /// Precedes each write of a pass. Fails with a conflict if the record has changed.
+    /// Must be called before each write of a pass. Fails with a conflict if the record has changed.
     pub(super) fn begin_write(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         if !self.is_current(pass.snapshot) {
             return Err(Error::conflict("the record has changed"));
@@ -164,7 +165,7 @@ impl<T: ResourceType> Resources<'_, T> {
             self.write_service(pass, &version.version, service).await?;
         }
         pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
-        // The configs of a version without a blob are its only copy.
+        // A version without a blob exists only in its configs, so they are not rewritten.
         if version.content.is_none() {
             return Ok(());
         }
@@ -273,7 +274,7 @@ impl<T: ResourceType> Resources<'_, T> {
                     }
                 }
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
-                // A damaged version can be deleted too; its configs then stay.
+                // A damaged version can still be deleted, but its configs are left behind.
                 Err(_) => {}
             }
         }

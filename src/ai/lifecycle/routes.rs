@@ -56,7 +56,7 @@ async fn set<T: ResourceType>(cx: &Context, edit: impl Fn(&mut Record)) -> Resul
 async fn apply<T: ResourceType>(cx: &Context, transition: Transition) -> Result<Response> {
     let version = cx.param("version");
     if matches!(transition, Transition::Online | Transition::Offline) {
-        // As in Nacos, these enable or disable the whole resource unless they name a version.
+        // As in Nacos, online and offline apply to the whole resource unless a version is given.
         let is_whole =
             |scope: &str| [T::KIND, "skill"].iter().any(|it| scope.eq_ignore_ascii_case(it));
         if version.is_none() || cx.param("scope").is_some_and(is_whole) {
@@ -93,7 +93,7 @@ async fn set_scope<T: ResourceType>(cx: &Context) -> Result<Response> {
         .ok_or_else(|| Error::invalid("parameter 'scope' must be PUBLIC or PRIVATE"))?;
     let edit = |record: &mut Record| {
         record.scope = scope;
-        // Otherwise any writer could hide a resource from itself and from everyone else.
+        // Prevent a writer from hiding another user's resource, even from itself.
         let message = "only the owner or an administrator can make a resource private";
         cx.is_visible(record).then_some(()).ok_or_else(|| Error::forbidden(message))
     };

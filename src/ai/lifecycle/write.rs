@@ -11,14 +11,15 @@ use nacre_runtime::executor;
 use nacre_shards::message::result::ErrorKind;
 use std::time::Duration;
 
-/// CAS attempts of one step. With the backoff they take at most about five seconds.
+/// Maximum CAS attempts per step. With backoff, they take at most about five seconds.
 pub const ATTEMPTS_MAX: u32 = 32;
 
-/// Bytes of a record, without its pending work.
+/// Maximum size of a record, excluding its pending work.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// Upper bounds for the pending work of a withdrawal or deletion: in total, for each version, and
-/// for each version without a blob, whose configs and address it lists.
+/// Upper bounds on the size of the pending work for taking versions offline or deleting them: a
+/// fixed part, a part per version, and an extra part for the configs and address of a version
+/// without a blob.
 const PENDING_BYTES: usize = 512;
 const PENDING_VERSION_BYTES: usize = 128;
 const PENDING_FOREIGN_BYTES: usize = 1024;
@@ -179,7 +180,8 @@ impl<T: ResourceType> Resources<'_, T> {
         self.update(name, clear).await.map(drop)
     }
 
-    /// Loads a record. After a conflict, first waits for a random time and for the other write.
+    /// Loads a record. On a retry, first backs off for a random time and catches up with the
+    /// conflicting write.
     pub(super) async fn reload(&self, name: &str, attempt: u32) -> Result<Snapshot> {
         if attempt > 0 {
             let backoff_ms = rand::random_range(0..=u64::from(attempt) * 10);
@@ -189,7 +191,7 @@ impl<T: ResourceType> Resources<'_, T> {
         self.load(name)
     }
 
-    /// Sets the times and authors of what has changed.
+    /// Updates the timestamps and authors of the record and its changed versions.
     fn stamp(&self, old: &Record, new: &mut Record) {
         let now_ms = self.cx.now_ms();
         new.update_time = now_ms;
@@ -277,15 +279,15 @@ impl<T: ResourceType> Resources<'_, T> {
                 pending.retired.push(retired);
                 continue;
             }
-            // Its content is in the configs to be removed, so their names are needed in advance.
-            // A damaged version can be deleted too; its configs then stay.
+            // This version's content is in the configs to be removed, so collect their keys now. A
+            // damaged version can still be deleted, but its configs are left behind.
             let content = unless_damaged(T::foreign_content(self.cx.store(), old, version))?;
             if let Some(content) = content {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
                 if let Some(fixed) = T::version_service(old, version, &content) {
-                    // Nacos stores a fixed address only in its service. With several instances it
-                    // is ambiguous.
+                    // Nacos stores a fixed address only as an instance of its service, so the
+                    // address is known only if there is exactly one.
                     let mut stale = ServiceRef::from(&fixed);
                     let address = self.cx.store().sole_address(&fixed.service, &stale.marker);
                     stale.addresses.extend(address);
@@ -300,7 +302,8 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 }
 
-/// The version that an interrupted save with this content and this edit has committed.
+/// Finds the version that an earlier, interrupted save with the same content and edit has
+/// committed.
 fn interrupted_version(record: &Record, sha256: &str, edit: Edit<'_, String>) -> Option<String> {
     let pending = record.pending.as_ref()?;
     let would_add = |version: &str| {
@@ -322,14 +325,14 @@ fn encode(record: &Record) -> Result<String> {
     serde_json::to_string(record).map_err(encoding_error)
 }
 
-/// Pads a record with spaces, so that no withdrawal or deletion makes its config grow. A full
-/// storage quota rejects only growth.
+/// Pads a record with spaces, so that taking versions offline or deleting them never grows its
+/// config. These operations then succeed at a full storage quota, which rejects only growth.
 fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
     let mut json = encode(record)?;
     if record.is_new() {
         return Ok(json);
     }
-    // The quota counts a content as a JSON string.
+    // The quota measures content as an escaped JSON string.
     let size = |json: &str| json.len() + json.bytes().filter(|it| b"\"\\".contains(it)).count();
     let pending_bytes = |version: &Version| {
         let foreign = if version.content.is_none() { PENDING_FOREIGN_BYTES } else { 0 };

@@ -78,7 +78,8 @@ async fn list(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-/// The specification of the forms that publish directly, which need an endpoint.
+/// Parses the specification of a request that publishes without a draft. A remote server must have
+/// an endpoint.
 async fn direct_specification(cx: &Context) -> Result<Specification> {
     let spec = Specification::from_request(cx).await?;
     match spec.has_endpoint || spec.content.is_local() {

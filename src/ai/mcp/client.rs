@@ -170,7 +170,8 @@ pub(super) async fn registered_services(
             listing.push(service.clone());
         }
     }
-    // An instance that an operator has disabled is not listed.
+    // Fall back to the last service, because an instance that an operator has disabled is not
+    // listed.
     if listing.is_empty() {
         listing.extend(services.pop());
     }

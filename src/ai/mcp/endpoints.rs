@@ -139,8 +139,8 @@ pub(super) async fn authorize_references(
     Ok(())
 }
 
-/// The service in which running servers register. For a REST API behind a gateway, they are the
-/// gateways.
+/// The service in which running servers register. For a REST API behind a gateway, it is the
+/// gateways' service.
 pub(super) fn registration_service(namespace: &str, content: &Content) -> Option<Service> {
     match content.server["protocol"] == "http" {
         true => front_services(namespace, content).next(),
@@ -165,7 +165,7 @@ pub(super) fn fixed_service(
     })
 }
 
-/// The endpoint specification from which the content was made.
+/// Reconstructs the endpoint specification from a version's content.
 pub(super) fn specification(content: &Content) -> Value {
     match (&content.address, content.service_ref()) {
         (_, Value::Null) => Value::Null,
@@ -222,7 +222,7 @@ pub(crate) async fn list(
             }
             Ok(FrontendSource::Address(host, port)) => describe(vec![(host, port)], common)?,
             Ok(FrontendSource::Backend) => describe(addresses.clone(), defaults.clone())?,
-            // Only configs that another program wrote are unchecked.
+            // Only content written by another program can be invalid here.
             Err(_) => Vec::new(),
         });
     }

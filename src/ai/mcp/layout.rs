@@ -32,7 +32,8 @@ fn version_key(group: &str, record: &Record, version: &Version) -> Key {
 }
 
 fn file(record: &Record, key: Key, content: &Value) -> ConfigFile {
-    // With the space, disabling the server does not make the config grow at a full quota.
+    // Pad with a space so that changing `true` to `false` does not grow the config, which a full
+    // quota would reject.
     let padding = if content["enabled"] == true { " " } else { "" };
     let file = ConfigFile::json(key, format!("{content}{padding}"));
     ConfigFile { tags: TAG.to_owned(), app_name: record.name.clone(), ..file }
@@ -69,7 +70,7 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Co
     ConfigFile { tags: format!("{TAG},{NAME_TAG}{}", record.name), ..file }
 }
 
-/// A config that holds a JSON object.
+/// Reads a config as a JSON object.
 fn read(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value>> {
     Ok(store.json(namespace, key)?.filter(Value::is_object))
 }
@@ -95,7 +96,8 @@ fn scan_key(namespace: &str) -> String {
     format!("mcp-ids {namespace}")
 }
 
-/// Reads the ID of each name. The result is cached as a hint, so that a list scans only once.
+/// Builds the map from server name to ID. The result is cached as a hint, so that a list request
+/// scans only once.
 fn scan(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
     crate::metrics::count_scan();
     let mut ids = Map::new();

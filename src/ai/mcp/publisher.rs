@@ -27,7 +27,8 @@ pub fn routes() -> Vec<Route> {
     vec![
         endpoint(Route::client(Post, "/mcp/endpoints", register)),
         endpoint(Route::client(Delete, "/mcp/endpoints", deregister)),
-        // As a read it needs no quorum. The handler checks the write permission per endpoint.
+        // The heartbeat is declared as a read so that it needs no quorum. The handler checks the
+        // write permission per endpoint.
         Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
             .action(Read)
             .authenticated()
@@ -47,8 +48,9 @@ fn index_service(cx: &Context) -> Result<Service> {
     Ok(Service::new(AI_CLIENTS_NAMESPACE, "mcp", name))
 }
 
-/// The index entry of an endpoint. Its cluster identifies the endpoint's service. A service has one
-/// instance per host and port, and servers may share an address, so its host is a digest.
+/// Builds the index entry of an endpoint. The entry's cluster identifies the endpoint's service.
+/// Its host is a digest, because instances must be unique by host and port, but servers may share
+/// an address.
 fn index_entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
     let target = json!([server, service.namespace, service.group, service.name]).to_string();
     let host = naming::md5_hex(format!("{target} {}", endpoint.ip).as_bytes());
@@ -99,7 +101,8 @@ async fn register(cx: &Context) -> Result<Response> {
     }
     let (leases, mut lease) = (leases(&service, &endpoint), lease(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
-    // The lease comes first, so that a concurrent `release` sees it or precedes the endpoint.
+    // Add the lease first, so that a concurrent `release` either sees it or finishes before the
+    // endpoint is added.
     add(cx, &leases, &lease).await?;
     if let Err(error) = add(cx, &service, &endpoint).await {
         if replaced.iter().all(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
@@ -181,7 +184,7 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
     is_complete.then(liveness).ok_or_else(unknown)
 }
 
-/// Returns false if the instance does not exist.
+/// Sends a heartbeat for an instance. Returns false if the instance does not exist.
 async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
     let call = Call::Heartbeat { name: name(service), address: address(instance), instance: None };
     Ok(!matches!(cx.store().call_shard(call).await?, CallResult::UnknownInstance))

@@ -24,9 +24,10 @@ pub enum Mode {
     UpdateDraft,
 }
 
-/// The server, if an administrator has withdrawn the version that `spec` repeats. A restarting
-/// server cannot query that version and releases it again; after a conflict it would never register
-/// its endpoint. Descriptions may have been edited, so only the protocol and tool names count.
+/// Returns the server's record if `spec` repeats a version that an administrator has withdrawn. A
+/// restarting MCP server cannot query that version and releases it again; a conflict would stop it
+/// from registering its endpoint. Only the protocol and tool names are compared, because
+/// descriptions may have been edited.
 pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Record>> {
     let resources = Resources::<Mcp>::new(cx);
     let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
@@ -43,7 +44,7 @@ pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option
     Ok(is_same.then_some(record))
 }
 
-/// A reference to the version's own service keeps its fixed address. Clients such as
+/// Preserves the fixed address if `spec` refers to the version's own service. Clients such as
 /// nacos-mcp-router send back the `serviceRef` that they have read when they update the tools.
 async fn keep_address(cx: &Context, record: &Record, spec: &mut Specification) -> Result<()> {
     let version = record.version(&spec.version).filter(|it| it.status.is_published());
@@ -54,7 +55,7 @@ async fn keep_address(cx: &Context, record: &Record, spec: &mut Specification) -
         match Resources::<Mcp>::new(cx).content(record, version).await {
             Ok(stored) => spec.content.address = stored.address,
             Err(error) if error.reason == ErrorKind::Busy => return Err(error),
-            // An update repairs a damaged version.
+            // Ignore a damaged version: the update repairs it.
             Err(_) => {}
         }
     }
@@ -70,7 +71,8 @@ pub async fn save(cx: &Context, mut spec: Specification, mode: Mode) -> Result<R
     }
     endpoints::authorize_references(cx, &spec.name, &spec.content).await?;
     let new_id = match &spec.id {
-        // A draft has no configs by which a second use of its ID could be detected.
+        // Drafts get a random ID, because they have no configs by which a duplicate ID could be
+        // detected.
         Some(id) if !exists && matches!(mode, Mode::Create | Mode::Release) => check_id(cx, id)?,
         _ => random_id(),
     };

@@ -1,4 +1,4 @@
-//! Queries of clients and administrators.
+//! Prompt queries of the client and admin APIs.
 
 use super::{Content, KEY, Prompt};
 use crate::bundle::read::{attachment, md5, resolve, select};
@@ -12,7 +12,7 @@ async fn record(cx: &Context) -> Result<Record> {
     Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
-/// The content and the MD5 of a version, with further members.
+/// Builds a document from a version's content, its MD5 and `members`.
 async fn document(
     cx: &Context,
     record: &Record,
@@ -25,7 +25,7 @@ async fn document(
     Document::new(&content.encoded, &members)
 }
 
-/// The prompt for a client, unless the client's MD5 is current.
+/// Returns the prompt for a client, or a not-modified error if the client's MD5 is current.
 pub async fn query(cx: &Context) -> Result<Document> {
     let record = record(cx).await?;
     let version = resolve(cx, &record)?;
@@ -62,7 +62,7 @@ fn version_summary(record: &Record, version: &Version) -> Value {
     })
 }
 
-/// Newest first.
+/// Summaries of all versions, newest first.
 fn version_summaries(record: &Record) -> Vec<Value> {
     record.versions.iter().rev().map(|version| version_summary(record, version)).collect()
 }

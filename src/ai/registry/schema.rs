@@ -7,10 +7,10 @@ use url::Url;
 
 const SCHEMA: &str = "https://static.modelcontextprotocol.io/schemas/2025-12-11/server.schema.json";
 
-/// Characters of a description or a title.
+/// Maximum characters of a description or a title.
 const TEXT_CHARS_MAX: usize = 100;
 
-/// The namespace of the servers whose names have none.
+/// The namespace prefix for server names that lack one.
 pub const LOCAL_PREFIX: &str = "local/";
 
 /// Members of the schema's drafts, and their current names.
@@ -41,7 +41,7 @@ pub fn rename_old_members(value: &mut Value) {
             members.retain(|_, member| !member.is_null());
             for (old, new) in RENAMED {
                 if let Some(member) = members.remove(old) {
-                    // Either spelling marks a secret.
+                    // If both spellings are present, `true` wins, so that a secret stays marked.
                     let current = members.entry(new).or_insert(member.clone());
                     if member == true {
                         *current = member;
@@ -105,7 +105,7 @@ fn conform_package(package: &mut Value) {
             keep_if(argument, "type", |kind| kind == "positional" || kind == "named");
             let kind = if has_name(argument) { "named" } else { "positional" };
             fill(argument, "type", kind.into());
-            // The value of a secret has been removed.
+            // A positional argument needs a value or a hint, and secret values have been removed.
             if argument["type"] == "positional" && argument["value"].is_null() {
                 fill(argument, "valueHint", "value".into());
             }

@@ -5,12 +5,13 @@ use serde_json::Value;
 /// Words that may precede a placeholder in a header.
 const SCHEMES: [&str; 7] = ["bearer", "basic", "token", "key", "apikey", "api-key", "bot"];
 
-/// Removes the values of inputs that are marked as secret, except templates that contain none.
+/// Removes the values of inputs that are marked as secret. Templates without literal text are kept.
 pub fn remove(server: &mut Value) {
     visit(server, false);
 }
 
-/// The variables of a secret input are part of its value, and so `is_secret` too.
+/// Removes secrets recursively. The variables of a secret input are part of its value, so they
+/// inherit `is_secret`.
 fn visit(value: &mut Value, is_secret: bool) {
     let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
     let is_secret = is_secret || value["is_secret"] == true;

@@ -24,7 +24,8 @@ fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
 }
 
-/// When an entry last changed. Its server may have been enabled, or have a new latest version.
+/// The last change time of an entry. Includes changes to its server, such as being enabled or
+/// getting a new latest version.
 pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
@@ -40,7 +41,7 @@ pub fn entry(
     let mut server = json!({"name": record.name, "version": version.version, "description": ""});
     document::merge(&mut server, document::pick(&content.server, SHARED));
     let native = transport(&content.server["protocol"]);
-    // The backend of a server that a gateway translates does not speak MCP.
+    // Prefer frontend endpoints: the backend behind a translating gateway does not speak MCP.
     let (endpoints, default) = match frontend.is_empty() {
         true => (backend, native),
         false => (frontend, transport(&content.server["frontProtocol"]).or(native)),

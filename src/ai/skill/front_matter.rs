@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Size, nesting and nodes of the front matter, including what aliases repeat.
+/// Limits on the size, depth and node count of the front matter, after alias expansion.
 const BYTES_MAX: usize = 64 * 1024;
 const DEPTH_MAX: usize = 16;
 const NODES_MAX: usize = 10_000;

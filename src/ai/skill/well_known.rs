@@ -32,7 +32,8 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-/// Earlier releases accepted some names that clients reject.
+/// The version to serve, if any. Skips invalid names, which earlier releases accepted but clients
+/// reject.
 fn exported(record: &Record) -> Option<&Version> {
     let is_valid = Skill::check_name(&record.name).is_ok();
     record.resolve(None, None).filter(|_| record.scope == Scope::Public && is_valid)
@@ -105,7 +106,7 @@ async fn file(cx: &Context) -> Result<Response> {
         Ok(Entry::new(file.decode(&owned_path)?.bytes, is_binary.into()))
     };
     let file = resources.derived((&record, version), &purpose, extract).await?;
-    // Never a type that a browser would execute.
+    // Never serve a content type that a browser would execute.
     let content_type = match file.tree == true {
         true => "application/octet-stream",
         false if path.ends_with(".md") => "text/markdown;charset=UTF-8",

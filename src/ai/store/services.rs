@@ -18,8 +18,8 @@ use std::time::Duration;
 
 const NO_HEALTH_CHECK: &str = r#"{"type":"NONE"}"#;
 
-/// Creating a service and registering in it are separate commands, between which a concurrent
-/// request may create or remove the service.
+/// Maximum attempts to add a fixed address. Creating the service and registering in it are separate
+/// commands, and a concurrent request may create or remove the service in between.
 const PUT_ATTEMPTS_MAX: u32 = 5;
 const PUT_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -49,9 +49,10 @@ impl Service {
 #[derive(Debug, Clone)]
 pub struct FixedService {
     pub service: Service,
-    /// Its first key marks the service as the registry's. No other service is ever removed.
+    /// The service's metadata. The first key marks the service as the registry's; unmarked services
+    /// are never removed.
     pub metadata: &'static [(&'static str, &'static str)],
-    /// Empty: the service is left as it is.
+    /// If empty, the service is left unchanged.
     pub instances: Vec<Instance>,
 }
 
