@@ -1,8 +1,8 @@
 //! Builds the web console and embeds its files, compressed, so that a server is one binary.
 //!
 //! `NACRE_CONSOLE` selects what happens if Node.js or the npm registry is unavailable: `auto`
-//! embeds a status page and warns, `required` fails. `unchecked_rules` always embeds the status
-//! page. The default is `required` if `CI` is `true`, and otherwise `auto`.
+//! embeds a status page and warns, `required` fails. `off` always embeds the status page. The
+//! default is `required` if `CI` is `true`, and otherwise `auto`.
 
 #[path = "console/bundle.rs"]
 mod bundle;

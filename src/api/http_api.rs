@@ -1,8 +1,8 @@
 //! The HTTP API (`http-api.md`). Each request is matched to a route, authorized, and turned into a
 //! call to the core's shard; the response has the format of the API version.
 //!
-//! Order: path and method, compatibility switch, authorization, parameters, handler. The rules for
-//! services and instances are in `nacre_shards`, not here.
+//! Requests are processed in this order: path and method, compatibility switch, authorization,
+//! parameters, handler. The rules for services and instances are in `nacre_shards`.
 
 mod address;
 mod admission;
@@ -99,8 +99,8 @@ use std::time::Duration;
 /// Size limit of a request body. It is Nacos' own limit, and ample for names and metadata.
 const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Bytes of a body with a config's content: enough for the longest content in ASCII with every byte
-/// form-encoded, and the other parameters.
+/// Size limit of a body that contains a config. Fits the longest ASCII content with every byte
+/// form-encoded, plus the other parameters.
 const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
 
 /// Seconds that the response to a long poll may take beyond the poll's timeout.
@@ -124,11 +124,11 @@ pub struct Api {
     searches: config::Permits,
     exports: config::Permits,
     imports: config::Permits,
-    /// Whether it serves the console's own port.
+    /// Whether this API serves the console port.
     is_console: bool,
-    /// Whether it serves the AI registry's own port.
+    /// Whether this API serves the AI registry port.
     is_registry: bool,
-    /// The prefix of every path on its port.
+    /// The prefix of every path on this port.
     context_path: Rc<str>,
     core_query: CoreQuery,
     /// The metrics block that counts responses, and the clock that times them.
@@ -136,7 +136,6 @@ pub struct Api {
 }
 
 impl Api {
-    /// `metrics` is the core's metrics block and clock.
     pub fn new(
         info: Arc<NodeInfo>,
         tables: Arc<Tables>,
@@ -182,7 +181,7 @@ impl Api {
         self.body_budget.used()
     }
 
-    /// Exports that are still being sent.
+    /// The number of exports that are still being sent.
     pub fn exports(&self) -> usize {
         self.exports.in_use()
     }
@@ -360,7 +359,8 @@ impl Api {
             Ok(reply) => reply,
             Err(rejection) => {
                 if rejection.reason == ErrorKind::Busy {
-                    // As over gRPC: slows down clients that retry immediately.
+                    // As with gRPC, delay the rejection to slow down clients that retry
+                    // immediately.
                     pause(REJECT_DELAY).await;
                 }
                 response::rejection_reply(&rejection, input.version)
@@ -371,7 +371,7 @@ impl Api {
         reply
     }
 
-    /// Logs the request if the operator watches this client.
+    /// Logs the request if the client is on the operator's list of monitored clients.
     fn log_if_watched(&self, input: &Input<'_>, reply: &Reply) {
         let watched = &self.info.limits.monitored;
         if watched.contains(|| Some(input.source)) {
@@ -414,7 +414,7 @@ impl Api {
 
     /// Sends a call to this core's shard, which forwards it to the owner if necessary.
     ///
-    /// Not an `async fn`: its future would hold the call until it is first polled.
+    /// This is not an `async fn`, which would delay sending the call until the first poll.
     fn call_shard(&self, call: Call) -> impl Future<Output = Result<CallResult, CallError>> {
         let pending = self.shard_client.call(call);
         async {
@@ -432,7 +432,7 @@ impl Api {
         write: impl FnOnce(&View, &Filter) -> Bytes,
     ) -> Result<Bytes, CallError> {
         let (view, filter) = self.view(call).await?;
-        // The list, and a copy with another name or in an envelope.
+        // Reserve memory for the list and for one copy that is renamed or wrapped in an envelope.
         let _room = memory::reserve(2 * view.bytes())?;
         Ok(write(&view, &filter))
     }
@@ -493,20 +493,20 @@ impl Api {
 
     fn disabled_response(&self, route: &Route, path: &str) -> Option<Reply> {
         if !(route.operation.is_enabled)(&self.info) {
-            // As in Nacos when that module is not loaded.
+            // Respond with 404, as Nacos does when the module is not loaded.
             return Some(self.not_found(&Method::GET, path));
         }
         self.gone_response(route.label, path)
     }
 
-    /// The response if the compatibility switch of this label is off.
+    /// Returns a 410 response if the compatibility switch for this label is off.
     fn gone_response(&self, label: Label, path: &str) -> Option<Reply> {
         let is_enabled = match label {
             Label::None => true,
             Label::Open => self.info.switches.client,
             Label::Admin => self.info.switches.admin,
             Label::Console => self.info.switches.console,
-            // Only nodes of older Nacos versions use these; a cluster has none.
+            // Only older Nacos nodes call these routes, and they cannot join a nacre cluster.
             Label::Inner => false,
         };
         const MESSAGE: &str = r#"{"code":40000,"message":"Current API will be deprecated, please use API(s) under /v3","data":null}"#;
@@ -566,16 +566,15 @@ fn no_such_api(method: &Method, path: &str) -> Reply {
     reply::text(StatusCode::NOT_IMPLEMENTED, text)
 }
 
-/// The result of a handler.
 type Outcome = Result<Reply, CallError>;
 
-/// The shard's reply has the wrong type for its call.
+/// The error for a shard reply whose type does not match the call.
 fn unexpected(reply: &CallResult) -> CallError {
-    debug_assert!(false, "{reply:?} is not an answer to this call");
+    debug_assert!(false, "unexpected reply: {reply:?}");
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
-/// Another core's reply has the wrong type for its query.
+/// The error for a core's reply whose type does not match the query.
 fn unexpected_reply() -> CallError {
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }

@@ -1,8 +1,9 @@
 //! Clears the ownership of AI resources when a user name is deleted or reused.
 //!
-//! Records name their owner, and neither Nacos' schema nor a directory has a user ID. So a name is
-//! removed from all records after its user is deleted, and again before a user is created. The
-//! second covers interrupted deletions, and those by older releases or by Nacos.
+//! Records store their owner by name, because neither Nacos' schema nor LDAP has a user ID. A name
+//! is therefore removed from all records after its user is deleted, and again before a user of that
+//! name is created. The second pass covers interrupted deletions, and those by older releases or by
+//! Nacos.
 
 use bytes::Bytes;
 use nacre_proto::code::Code;
@@ -36,7 +37,7 @@ pub async fn commit<E>(
     }
 }
 
-/// Returns the rejection if a resource keeps its owner.
+/// Removes `user` as the owner of all resources. Returns the rejection if one of the updates fails.
 async fn release<E>(
     tables: &Tables,
     user: &str,

@@ -80,7 +80,7 @@ enum Op {
 }
 
 impl Op {
-    /// The point whose rule limits the call: that of the Nacos request that does the same.
+    /// The rate limit point of the call, which is that of the equivalent Nacos request.
     fn point(self) -> Option<Point> {
         Some(match self {
             Op::Register | Op::Deregister | Op::Hold => {
@@ -99,7 +99,7 @@ impl Op {
     }
 }
 
-/// Service and method, with whether the server sends a stream.
+/// Each method's path, operation and kind (unary or streaming).
 const METHODS: &[(&str, Op, Kind)] = &[
     ("/nacre.naming.v1.NamingService/RegisterInstance", Op::Register, Kind::Unary),
     ("/nacre.naming.v1.NamingService/DeregisterInstance", Op::Deregister, Kind::Unary),
@@ -171,7 +171,7 @@ impl Handler for TypedApi {
             _ => naming::registration_call(message),
         };
         match prepared {
-            // A task attributes the write to its caller.
+            // An audited write needs a task, which attributes it to its caller.
             Ok((message::call::Call::Register { instance, .. }, _))
                 if !instance.ephemeral && is_audited() =>
             {
@@ -214,7 +214,7 @@ fn serve<M: Into<EncodedMessage>>(
     work: impl AsyncFnOnce(&Caller<'_>, &[u8], &Client) -> Outcome<M>,
 ) -> impl Future<Output = ()> {
     async move {
-        // Each method takes one message.
+        // Close the inbox, because every method takes exactly one request message.
         drop(call.inbox);
         let now_ms = || api.epoch.unix_ms();
         if let Some(Err(over)) = op.point().map(|point| api.limits.check(point, now_ms)) {
@@ -236,7 +236,7 @@ fn serve<M: Into<EncodedMessage>>(
                 return call.client.end(to_response(denied));
             }
         }
-        // The check comes first, so that a revoked stream sends nothing more.
+        // Poll the revocation check first, so that a revoked stream sends nothing more.
         let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
         let result = scope(audited.clone(), pin!(work)).await;
         audited.inspect(|audited| audit::finish(audited, &result));

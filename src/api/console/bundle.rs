@@ -44,7 +44,6 @@ impl From<io::Error> for BuildError {
     }
 }
 
-/// Returns the files to serve.
 pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
     for input in INSTALL_INPUTS.iter().chain(&BUILD_INPUTS) {
         println!("cargo::rerun-if-changed={PROJECT}/{input}");
@@ -93,7 +92,8 @@ pub fn hash(files: &Files) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// `OUT_DIR` is `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/out`. Other layouts share nothing.
+/// Derives Cargo's target directory from `OUT_DIR`, which is
+/// `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/out`. Falls back to `OUT_DIR` for other layouts.
 fn target_directory(out_dir: &Path) -> &Path {
     let Some(build) = out_dir.ancestors().nth(2).filter(|path| path.ends_with("build")) else {
         return out_dir;

@@ -27,17 +27,16 @@ const PRODUCT_SERVICE: &str = "nacos.as.default";
 
 const DEFAULT_LIST: &str = "serverlist";
 
-/// The port of an address without one.
+/// The default port for addresses that specify none.
 const PORT: u16 = 8_848;
 
-/// Addresses that one request may add or remove: more than any list has. Each is written to disk
-/// before the next.
+/// Maximum addresses that one request may add or remove. Each is a separate disk write.
 const ADDRESSES_MAX: usize = 256;
 
 /// The servers in a list are not health-checked.
 const NO_HEALTH_CHECK: &str = r#"{"type":"NONE"}"#;
 
-/// The port for health checks, which are off here: Nacos' default.
+/// Nacos' default health check port. Unused, because health checks are off.
 const CHECK_PORT: i64 = 80;
 
 #[derive(Debug, Clone, Copy)]
@@ -91,7 +90,7 @@ enum ListLookup {
     NoCluster,
 }
 
-/// Whether the name does not exist or is invalid.
+/// Whether the error means that the name does not exist or is invalid.
 fn is_unknown(error: &CallError) -> bool {
     matches!(error.reason, ErrorKind::Invalid | ErrorKind::NotFound)
 }
@@ -114,7 +113,8 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-/// Whether the path is under the context path, so that the product is really the context path.
+/// Whether the path is under the context path, in which case the `{product}` segment is really the
+/// context path.
 fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
     let suffix = input.path.strip_prefix(&*api.info.context_path);
     !api.info.context_path.is_empty() && suffix.is_some_and(|suffix| suffix.starts_with('/'))
@@ -184,7 +184,8 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
         Ok(addresses) => addresses,
         Err(reply) => return Ok(reply),
     };
-    // Checked before the service is created: no instance could have this cluster name.
+    // Validate the cluster name first, so that no service is created for instances that would be
+    // rejected.
     if !list_key.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         let cluster = response::echoed(list_key.cluster);
         let text = format!(
@@ -258,8 +259,8 @@ pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
 /// both are rejected.
 ///
 /// # Errors
-/// It is blank, too long, or contains something that is not an address. If the parameter is
-/// missing, the inner error is the response of Nacos' web framework.
+/// `ips` is blank, too long, or contains an invalid address. If it is missing, the inner error is
+/// the response of Nacos' web framework.
 fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, CallError> {
     let Some(text) = input.form.get("ips") else {
         const MESSAGE: &str =

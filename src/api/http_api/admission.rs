@@ -1,4 +1,4 @@
-//! Rejects a request before its body is read: by the function mode, or by a rate limit.
+//! Rejects requests by function mode or rate limit, before the body is read.
 
 use super::route::Route;
 use super::{Api, REJECT_DELAY, Reply, response, unsupported};
@@ -10,8 +10,8 @@ pub fn disabled_module(mode: FunctionMode, route: &Route) -> Option<Module> {
     route.operation.module.filter(|module| !mode.serves(*module))
 }
 
-/// The response of a disabled route: 501. Nacos responds with 404, which a config client takes for
-/// a deleted config, so that it discards its local copy.
+/// Responds with 501 for a disabled route. Nacos responds with 404, which a config client mistakes
+/// for a deleted config and then discards its local copy.
 pub async fn reject(route: &Route, module: Module) -> Reply {
     if route.operation.is_poll() {
         pause(REJECT_DELAY).await;

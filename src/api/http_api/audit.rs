@@ -20,7 +20,8 @@ fn effect(route: &Route, method: &Method) -> Effect {
     route.operation.effect.unwrap_or(if is_read { Effect::Read } else { Effect::Durable })
 }
 
-/// The audited request, after authorization. `None` if there is nothing to record.
+/// Starts the audit record of a request after authorization. Returns `None` if the request is not
+/// audited.
 pub(super) fn request(
     api: &Api,
     (route, input): (&Route, &Input<'_>),

@@ -41,7 +41,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         _ => Case::Sensitive,
     };
     let pattern = ServicePattern::take(&mut name, case);
-    // Also validates the names, even if the services are then looked up elsewhere.
+    // The search also validates the names, so it runs even if its result is replaced below.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let (mut count, mut services) = match api.call_shard(search).await? {
         CallResult::Services { count, services } => (count, services),
@@ -94,10 +94,10 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     })
 }
 
-/// The count and one page of the services with instances whose group and name contain the strings
-/// in `name`, in search order. With `unhealthy`, only those with an unhealthy instance or no
-/// enabled one, and first those that cannot serve. The directory does not know instances, so all
-/// owner cores are queried.
+/// Returns the count and one page of the non-empty services whose group and name contain the
+/// strings in `name`, in search order. With `unhealthy`, lists only services with an unhealthy
+/// instance or no enabled one, starting with those that cannot serve traffic. Queries all owner
+/// cores, because the directory has no instance data.
 async fn by_health(
     api: &Api,
     name: &Name,
@@ -155,7 +155,8 @@ impl PartialOrd for ByName {
     }
 }
 
-/// Concurrent requests to owners; leaves capacity in the queues between cores for other requests.
+/// Maximum concurrent requests to owners. Leaves room for other requests in the queues between
+/// cores.
 const CONCURRENT_CALLS: usize = 64;
 
 /// The data of each service. Services that were removed meanwhile are left out.
@@ -166,7 +167,7 @@ async fn encode_services(
     form: ServiceForm,
 ) -> Result<Vec<Vec<u8>>, CallError> {
     let mut lines = Vec::with_capacity(services.len());
-    // Each response with instances is a copy of a service.
+    // Use small batches if instances are included, because each reply then copies a whole service.
     let (batch_size, mut bytes) = (if form.has_hosts() { 2 } else { CONCURRENT_CALLS }, 0);
     for services in services.chunks(batch_size) {
         // Stops early if there is no memory to join the lines.

@@ -26,8 +26,8 @@ pub(super) use service::{names, readable_services, statuses};
 use std::collections::BTreeSet;
 pub(super) use subscribers::subscribers;
 
-/// Rows in one response. These lists have no pages in Nacos; a longer one is rejected, and the
-/// error names a command that returns it in pages.
+/// Maximum rows per response. Nacos does not paginate these lists; a longer one is rejected, and
+/// the error names a paginated command.
 const LIST_ROWS_MAX: usize = 100_000;
 
 pub(super) static OPERATIONS: &[Operation] = &[
@@ -279,7 +279,7 @@ async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, CallError>
     Ok(Document::default().array(rows, move |row| Some(encode(&row))))
 }
 
-/// This node is responsible for all clients.
+/// Reports this node as the responsible server for any client.
 pub(super) fn distro(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
     input.required_int("port")?;

@@ -76,7 +76,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
 ];
 
-/// v1 uses `RestResult`.
+/// Wraps `data` in the envelope of the API version: `RestResult` for v1, otherwise `Result`.
 fn enveloped(input: &Input<'_>, data: &Value) -> Reply {
     let data = data.to_string();
     match input.version {
@@ -165,7 +165,7 @@ fn node_json(all: &[Node], at: usize) -> Value {
         "extendInfo": {
             "raftMetaData": { "metaDataMap": groups },
             "raftPort": port.saturating_sub(RAFT_PORT_OFFSET).to_string(),
-            // Not in Nacos.
+            // `raftVoter` is a nacre extension.
             "raftVoter": is_voter,
             "readyToUpgrade": true,
             "supportGrayModel": true,
@@ -220,7 +220,8 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::json(StatusCode::OK, servers.to_string()))
 }
 
-/// The leader as JSON inside a string, as in Nacos 1.x; `null` inside it if no leader is known.
+/// Reports the leader as JSON inside a string, as Nacos 1.x does. The string is `null` if no leader
+/// is known.
 fn leader(api: &Api, input: &Input<'_>) -> Reply {
     let all = members(api, input);
     let leader = all.iter().find(|node| node.is_leader);
@@ -231,7 +232,8 @@ fn leader(api: &Api, input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
 }
 
-/// A no-op: unknown nodes are ignored, as in Nacos, and this node does not need the update.
+/// Validates a member update and discards it. Nacos ignores unknown nodes too, and known ones need
+/// no update.
 fn update(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
         CallError::new(ErrorKind::Invalid, Code::ParameterMissing, "the body is not a member list")

@@ -75,7 +75,7 @@ impl IntoOutcome for HandlerResult {
     }
 }
 
-/// Handles a client's read. Only the variants of v1 are boxed, to keep the future small.
+/// Handles a client's read. The other v1 GET operations are boxed, to keep the future small.
 pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
     let is_variant = read == ConfigRead::Get && is_variant(input);
     let readiness = &api.info.readiness;
@@ -83,7 +83,7 @@ pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outc
         // HTTP clients do not check readiness, but they try the next server after a 503.
         return Err(CallError::busy("this node is not ready; use another node"));
     }
-    // Listeners are exempt: they are notified when this node's copy changes.
+    // Long polls skip the read barrier, because they are notified when this node's copy changes.
     if let Some(barrier) = api.active_read_barrier().filter(|_| read != ConfigRead::Poll) {
         Box::pin(barrier.wait()).await?;
     }
@@ -96,13 +96,13 @@ pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outc
     result.into_outcome(input)
 }
 
-/// Whether a v1 GET is for something other than the content.
+/// Whether a v1 GET selects an operation other than reading the content.
 fn is_variant(input: &Input<'_>) -> bool {
     let names = ["search", "show", "beta", "export", "exportV2"];
     input.form.iter().any(|(name, _)| names.contains(&name))
 }
 
-/// v1 has several operations on this path, selected by a parameter. They have their own
+/// Dispatches the v1 operations of GET, which are selected by a parameter. They have their own
 /// compatibility label.
 async fn get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
@@ -153,7 +153,7 @@ async fn delete(api: &Api, input: &Input<'_>) -> HandlerResult {
     write::remove(api, input).await
 }
 
-/// v1 responds with the exception chain, which begins with `caused:`.
+/// Prefixes v1 errors with `caused:`, like Nacos' exception chain.
 fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
     if version == Version::V1 && !rejection.plain && rejection.reason != ErrorKind::Busy {
         rejection.text = format!("caused: {};", rejection.text).into();
@@ -178,7 +178,7 @@ struct NameParams<'a> {
 }
 
 impl<'a> NameParams<'a> {
-    /// dataId and group are required.
+    /// Reads the name from the request. The dataId and group are required.
     fn from_input(input: &'a Input<'_>) -> Result<Self, HandlerError> {
         let group = if input.version == Version::V3 { "groupName" } else { "group" };
         Ok(Self {
@@ -238,7 +238,7 @@ fn not_present(input: &Input<'_>, name: &str) -> HandlerError {
     HandlerError::Response(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
 }
 
-/// The author of a write that is one of several in a request.
+/// The write source for one of several writes in a request.
 fn bulk_author(input: &Input<'_>) -> WriteSource {
     WriteSource { purpose: Purpose::HttpBulk, ..author(input) }
 }

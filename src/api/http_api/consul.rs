@@ -59,7 +59,8 @@ macro_rules! consul {
     };
 }
 
-/// A sidecar calls these once, when it starts, so they wait for a starting node.
+/// Paths that wait until the node has started, because a sidecar calls them only once, at its own
+/// startup.
 const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
 
 static OPERATIONS: &[Operation] = &[
@@ -153,7 +154,8 @@ pub(super) async fn serve(
         Ok(reply) => memory::within_budget(reply, &head.method, route),
         Err(rejection) => {
             if rejection.reason == ErrorKind::Busy {
-                // Dapr's watcher repeats a failed blocking query immediately.
+                // Delay the rejection, because Dapr's watcher retries a failed blocking query
+                // immediately.
                 pause(REJECT_DELAY).await;
             }
             response::rejection_reply(&rejection, Version::V1)

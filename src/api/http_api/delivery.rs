@@ -1,5 +1,5 @@
-//! Which clients have the latest state of a config or service, and each one's push latency. For the
-//! console; Nacos has no such list.
+//! Reports which clients have the latest state of a config or service, and their push latency. A
+//! nacre extension for the console.
 
 use super::console_api::{WatchKind, cluster_delivery};
 use super::input::Input;
@@ -22,8 +22,8 @@ struct Delivery {
     newest: usize,
     slowest_ms: u64,
     polls: usize,
-    /// For a config: its MD5 on this node, or empty if it does not exist. A follower that lags
-    /// behind compares its listeners with an old version.
+    /// The config's MD5 on this node, or empty if it does not exist. A lagging follower compares
+    /// its listeners with an old version.
     md5: Option<String>,
     /// Outdated clients, which are listed first.
     outdated: Vec<Value>,

@@ -40,11 +40,11 @@ pub enum ParamType {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParamLocation {
-    /// In the query; a form also works.
+    /// Documented as a query parameter, but also accepted in a form.
     Query,
     Path,
     Header,
-    /// In the form; the query also works.
+    /// Documented as a form field, but also accepted in the query.
     Form,
 }
 

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 /// has a `Content-Length`.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// What the connection and the compressor buffer for a client that does not read.
+/// Bytes that the connection and the compressor buffer for a client that does not read.
 const BUFFERED_BYTES: usize = 2 * limits::HEAD_BYTES_MAX;
 
 /// The typical memory of one element of a list of JSON values.
@@ -59,7 +59,7 @@ impl Document {
         self
     }
 
-    /// Appends an array. `encode` is called for each element when its chunk is due.
+    /// Appends an array. `encode` is called lazily, when the element's chunk is written.
     pub fn array<T>(
         mut self,
         items: impl IntoIterator<Item = T, IntoIter: 'static>,
@@ -75,7 +75,7 @@ impl Document {
 
     /// Accounts for elements of up to this size, which are larger than a chunk.
     pub fn with_largest_item(mut self, bytes: usize) -> Self {
-        // The value, its encoding, and the previous one that is being sent.
+        // Three copies: the value, its encoding, and the previous encoding that is being sent.
         self.held_bytes += 3 * bytes;
         self.has_large_items = bytes > CHUNK_BYTES;
         self
@@ -91,10 +91,10 @@ impl Document {
         if has_envelope { self.in_envelope() } else { self }
     }
 
-    /// The response. Each chunk that the client reads restarts its `deadline`.
+    /// Converts the document to a response. Each chunk that the client reads restarts `deadline`.
     ///
     /// # Errors
-    /// 503: there is no memory to keep the document until it is read.
+    /// 503 if there is no memory to keep the document until it is read.
     pub fn into_reply(mut self, deadline: Option<&DeadlineExtension>) -> Outcome {
         let mut unsent = UnsentBytes::default();
         unsent.resize(self.held_bytes)?;
@@ -114,10 +114,8 @@ impl Document {
         Ok(gzip::compressible(reply::streamed(StatusCode::OK, "application/json", chunks)))
     }
 
-    /// The whole text, encoded in slices.
-    ///
-    /// # Errors
-    /// 503: there is no memory for it.
+    /// Encodes the whole document, yielding between chunks. Fails with 503 if there is no memory
+    /// for it.
     pub async fn into_bytes(mut self) -> Result<Bytes, CallError> {
         let (mut out, mut unsent) = (Vec::new(), UnsentBytes::default());
         while !self.parts.is_empty() {

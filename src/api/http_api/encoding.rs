@@ -89,8 +89,8 @@ mod tests {
     fn decode_errors_report_the_line() {
         let nul = |line| Err(TextError::Nul { line });
         let other = |line| Err(TextError::Utf8 { line });
-        // GBK; three kinds of line breaks; UTF-16 without a mark, cut short, and half a surrogate
-        // pair.
+        // Cases: GBK, three kinds of line breaks, and UTF-16 that lacks a BOM, is truncated, or has
+        // an unpaired surrogate.
         for (bytes, expected) in [
             (&b"a: 1\nb: \xc4\xe3"[..], other(2)),
             (b"a\r\nb\r\n\xff", other(3)),

@@ -35,7 +35,7 @@ struct Installed {
 pub struct HttpRequest<'a> {
     pub backend: Backend,
     pub input: &'a Input<'a>,
-    /// Authentication is required elsewhere, but this caller was admitted without it.
+    /// True if the caller was admitted without credentials to a route that allows anonymous access.
     pub is_anonymous: bool,
 }
 

@@ -41,7 +41,8 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let mut login = issue().await.map_err(denial_rejection)?;
     if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
         create_ldap_user(api, &login.user).await;
-        // The token must be bound to the new row. The password is cached by now.
+        // Log in again, because the token must be bound to the new user row. The password is now
+        // cached.
         login = issue().await.map_err(denial_rejection)?;
         if !login.is_stored {
             check_case_conflict(api, &login.user)?;
@@ -84,7 +85,8 @@ pub(super) fn login_reply(login: &Login) -> Reply {
 /// Creates a local user at an LDAP user's first login, without password and roles, so that an
 /// administrator can assign roles.
 async fn create_ldap_user(api: &Api, user: &str) {
-    // No password matches this. It is random, so that tokens of a deleted row stay revoked.
+    // No password matches this hash. It is random, so that the tokens of a deleted user stay
+    // revoked.
     let placeholder = format!("!{:032x}", rand::random::<u128>());
     let change = IdentityChange::CreateUser { name: user, hash: Secret(&placeholder) };
     if change.check().is_ok() {
@@ -93,7 +95,7 @@ async fn create_ldap_user(api: &Api, user: &str) {
     }
 }
 
-/// Creates the first administrator, which works once. Allowed from localhost, or with the bootstrap
+/// Creates the first administrator, if there is none. Requires a local client or the bootstrap
 /// token. Replacing the password of an existing user always requires the token.
 pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
     let has_token = input.get("token").is_some_and(|token| api.info.bootstrap_token.matches(token));
@@ -112,7 +114,7 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
         None => password::random(),
     };
     let hash = hash(api, &chosen).await?;
-    // Checked after hashing, which may have waited in a queue.
+    // Check after hashing, because the users may have changed while the hash was queued.
     let all = api.authenticator.identities().load_full();
     if !has_token && !all.has_administrator() && all.user(FIRST_ADMINISTRATOR).is_some() {
         let text = "user nacos already exists; to replace its password and make it the \
@@ -131,7 +133,8 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
     }
 }
 
-/// HTTP status 200 with the error code in the body, as in Nacos; 409 in v1.
+/// The response if an administrator already exists: as in Nacos, status 200 with the error code in
+/// the body, or 409 in v1.
 fn admin_exists(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
     nacre_node::audit::mark_failed();
@@ -182,7 +185,8 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     require_local_user(api, name)?;
     let hash = hash(api, input.required("newPassword")?).await?;
     if let Some(claims) = &input.claims {
-        // A request that waited for its hash during a reset must not undo the reset.
+        // Recheck the caller, so that a request that was hashing during a password reset cannot
+        // undo the reset.
         api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
     }
     propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
@@ -291,9 +295,9 @@ pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(done(input, text))
 }
 
-/// As in Nacos, only roles that some user has can be granted permissions. Users of an identity
-/// provider are not in the table, so their roles are held by a placeholder user without a password,
-/// whose name none of them can have.
+/// Creates a role for OIDC users if it is missing. As in Nacos, only roles that some user has can
+/// be granted permissions. OIDC users are not in the user table, so a placeholder user with a
+/// reserved name and no password holds their roles.
 async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
     let name = oidc::PREFIX;
     let all = api.authenticator.identities().load_full();
@@ -301,7 +305,8 @@ async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
         return Ok(());
     }
     if all.user(name).is_none() {
-        // Another request may have created it meanwhile. If it is missing, the next step fails.
+        // Ignore errors: another request may have created the placeholder. If it is missing, the
+        // next step fails.
         let _ = propose(api, IdentityChange::CreateUser { name, hash: Secret("") }).await;
     }
     propose(api, IdentityChange::AddRole { role, user: name }).await
@@ -320,7 +325,7 @@ pub(super) fn permission_list(api: &Api, input: &Input<'_>) -> Outcome {
 /// Filter and page of a list request.
 #[derive(Clone)]
 struct ListFilter {
-    /// Blank matches everything.
+    /// The name to match. Blank matches everything.
     text: String,
     /// `search=blur`: the text may occur anywhere in the name. Asterisks around it are ignored.
     is_substring: bool,

@@ -1,6 +1,7 @@
 //! The parameters of one request, interpreted as in Nacos (`http-api.md` 1.6).
 //!
-//! Blank parameters count as absent: real clients send every name they know.
+//! Blank parameters count as absent, because real clients also send the parameters that they do not
+//! set.
 
 use super::route::Version;
 use nacre_auth::Credentials;
@@ -29,7 +30,7 @@ pub struct Input<'a> {
     /// The raw body, without a byte-order mark.
     pub body: &'a [u8],
     pub version: Version,
-    /// Not decoded.
+    /// The request path, not decoded.
     pub path: &'a str,
     /// Lets the handler extend the deadline of the response.
     pub deadline: Option<&'a DeadlineExtension>,
@@ -130,7 +131,8 @@ impl Input<'_> {
     /// `pageNo` and `pageSize`, the latter limited to `size_max`.
     ///
     /// # Errors
-    /// One of them is below 1, in v3 only: other versions have no format for this error.
+    /// Either value is below 1. This applies only to v3, because other versions have no format for
+    /// the error.
     pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
             (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
@@ -229,7 +231,7 @@ fn number(text: &str) -> Result<i64, CallError> {
     text.parse::<i32>().map(i64::from).map_err(|_| invalid_number(text))
 }
 
-/// Java's error text.
+/// The error for an invalid number, worded as in Java.
 fn invalid_number(text: &str) -> CallError {
     CallError::invalid(format!("For input string: \"{text}\""))
 }

@@ -1,9 +1,9 @@
 //! Instances: `/v1|v2/ns/instance` and `/v3/client/ns/instance` (`http-api.md` 3.1, 3.4, 5, 6).
 //!
-//! The replicated log stores the changes of `PUT` for any address of a known service, and those of
-//! `PATCH` for existing instances only. They override what the client has registered, and are
-//! deleted a minute after the instance has gone. `PATCH` keeps fields that are not given, while the
-//! first `PATCH` of an instance in Nacos sets weight to 1 and enabled to true.
+//! `PUT` stores an override in the replicated log for any address of a known service, and `PATCH`
+//! for existing instances only. An override takes precedence over what the client has registered,
+//! and is deleted a minute after the instance has gone. `PATCH` keeps omitted fields, whereas in
+//! Nacos an instance's first `PATCH` sets weight to 1 and enabled to true.
 
 use super::input::Input;
 use super::response;
@@ -77,7 +77,7 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let edit = Edit { weight: input.double("weight")?, enabled, metadata: input.metadata()? };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
-    // v2 has no envelope here, either.
+    // This route has no envelope in v2 either.
     Ok(response::done(Version::V1))
 }
 
@@ -96,8 +96,8 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, out.into()))
 }
 
-/// SDKs do not check readiness, but they try the next server after a 503. Other callers may want to
-/// inspect this particular node.
+/// Rejects SDKs with 503 while the instance lists are incomplete, so that they try the next server.
+/// Other callers may want to inspect this particular node.
 fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     if is_sdk(input.agent) { api.info.readiness.check_lists() } else { Ok(()) }
 }
@@ -200,8 +200,8 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
         }
     };
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
-    // The heartbeat has been recorded. After an error an SDK repeats it on its next server, so that
-    // it also reaches the quorum.
+    // The heartbeat is recorded, but the quorum cannot see it. An error makes the SDK repeat it on
+    // its next server.
     let is_hidden = || api.info.members.health().is_some_and(|health| health.hides_heartbeats);
     if matches!(reply, CallResult::Heartbeat { .. }) && is_sdk(input.agent) && is_hidden() {
         return Err(CallError::busy("this node has no quorum; use another node"));
@@ -209,13 +209,13 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(heartbeat_response(api, &reply))
 }
 
-/// If the parameter is absent, a switch decides.
+/// The `ephemeral` parameter, or the default from the switches.
 fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
     let flag = input.flag("ephemeral")?;
     Ok(flag.unwrap_or_else(|| api.tables.switches().load().default_instance_ephemeral))
 }
 
-/// JSON without an envelope in every version.
+/// Builds the heartbeat response, which has no envelope in any version.
 fn heartbeat_response(api: &Api, result: &CallResult) -> Reply {
     let switches = api.tables.switches().load();
     let (interval_ms, code) = match result {
@@ -302,7 +302,8 @@ pub(super) async fn health(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::done(input.version))
 }
 
-/// v3: absent metadata stays as it is, but absent weight and enabled are set to their defaults.
+/// v3's partial update. Absent metadata is unchanged, but an absent weight or enabled is reset to
+/// its default.
 pub(super) async fn partial(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let Instance { weight, enabled, .. } = instance(api, input)?;

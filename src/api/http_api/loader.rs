@@ -20,8 +20,8 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Connections in one response, about a kilobyte each. Above this the request is rejected, and the
-/// error names a command that lists them in pages.
+/// Maximum connections per response, at about a kilobyte each. Above this the request is rejected,
+/// and the error names a paginated command.
 const CONNECTIONS_MAX: usize = 10_000;
 
 /// Prefix of labels that describe the application.
@@ -62,8 +62,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/admin/core/loader/smartReloadCluster", WRITE_ADMIN),
 ];
 
-/// Nodes rebalance automatically (`cluster::balance`), and a standalone node is at the average
-/// load.
+/// A no-op, because nodes rebalance automatically (`cluster::balance`).
 fn smart_reload(input: &Input<'_>) -> Outcome {
     let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
     let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();

@@ -38,7 +38,8 @@ pub(super) async fn parse_json<T: Send + 'static>(
 }
 
 /// Runs a handler if there is memory to parse its parameters, which may be lists or JSON. The
-/// reservation ends with the handler's first poll: what it has allocated is counted from then on.
+/// reservation is released after the handler's first poll, when the allocator counts what it has
+/// parsed.
 pub(super) async fn with_parse_budget<'a>(
     operation: &Operation,
     input: &Input<'_>,

@@ -115,7 +115,7 @@ async fn exists(api: &Api, id: &str) -> Result<bool, CallError> {
     Ok(contains_id(&all(api).await?, id))
 }
 
-/// The number of namespaces with an ID, which may be blank.
+/// Returns 1 if the namespace exists, and 0 if it does not or the ID is blank.
 async fn count(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     if input.form.get("namespaceId").is_some_and(|id| id.trim().is_empty()) {
         return Ok(0.into());
@@ -329,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_and_names_are_checked() {
+    fn invalid_namespace_ids_and_names_are_rejected() {
         for (id, name, is_valid) in [
             ("dev-1_x", "Dev \u{e9}", true),
             ("a.b", "n", false),

@@ -51,7 +51,7 @@ pub(super) fn auth_provider(policy: &Policy) -> &'static str {
     }
 }
 
-/// All values are strings or null, as in Nacos.
+/// The server state as JSON. As in Nacos, all values are strings or null.
 pub(super) fn state_map(api: &Api) -> String {
     let Api { info: node, authenticator, .. } = api;
     let policy = authenticator.policy();
@@ -68,7 +68,7 @@ pub(super) fn state_map(api: &Api) -> String {
         "auth_admin_request": needs_first_admin.to_string(),
         "login_page_enabled": policy.console.to_string(),
         "console_ui_enabled": node.console_enabled.to_string(),
-        // Not in Nacos. The id is null during startup.
+        // These two fields are nacre extensions. `cluster_id` is null during startup.
         "cluster_id": node.cluster_id.get(),
         "external_database": node.database.is_some().to_string(),
     });
@@ -89,7 +89,7 @@ pub(super) fn naming_health(info: &NodeInfo) -> Reply {
     reply::json(StatusCode::OK, serde_json::json!({ "msg": text }).to_string())
 }
 
-/// `onlyStatus` defaults to true.
+/// Reports the naming status, and the metrics too if `onlyStatus` is false.
 pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let info = &api.info;
     let status = match info.readiness.get() {

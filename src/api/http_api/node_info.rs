@@ -31,7 +31,7 @@ pub struct Switches {
 #[derive(Debug)]
 pub struct NodeInfo {
     pub cores: u16,
-    /// Empty, or with a leading slash and no trailing one.
+    /// The path prefix: empty, or with a leading slash and no trailing one.
     pub context_path: Box<str>,
     pub ports: Ports,
     pub switches: Switches,

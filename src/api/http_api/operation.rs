@@ -21,14 +21,15 @@ pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> Pending<'a> + 
 pub enum Handler {
     /// Runs in the request's own future, without an allocation.
     Inline(Inline),
-    /// Its state does not enlarge every request's future, which is kept while a poll is held.
+    /// Runs in a boxed future, so that it does not enlarge the future of every request, such as a
+    /// held long poll.
     Boxed(&'static BoxedHandler),
     Consul(ConsulHandler),
     /// Responds with 501 and this reason.
     Unsupported(&'static str),
 }
 
-/// The frequent operations.
+/// The frequent operations, whose handlers are not boxed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inline {
     InstanceList,
@@ -49,12 +50,12 @@ pub enum ConfigRead {
     Poll,
 }
 
-/// What an operation requires of its caller while authentication is on.
+/// The authorization that an operation requires while authentication is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
     /// The caller is always anonymous.
     Nothing,
-    /// The handler returns no resource, or checks the permission for each one.
+    /// Only a login. The handler returns no resource, or authorizes each one itself.
     Authentication,
     /// The route's permission for its [`Target`].
     Permission,
@@ -70,9 +71,9 @@ pub enum Target {
     /// The route's own path.
     Path,
     Named(&'static str),
-    /// In v1, `group@@service` overrides `groupName`.
+    /// The service in `serviceName`. In v1, `group@@service` overrides `groupName`.
     Service,
-    /// `group@@service` overrides `groupName` in every version.
+    /// Like `Service`, but `group@@service` overrides `groupName` in every version.
     GroupedService,
     ServicesOfGroup,
     ServicesOfNamespace,
@@ -87,13 +88,13 @@ pub enum Target {
     Ai(&'static str),
 }
 
-/// What a request may change, for the audit log.
+/// The kind of change that a request may make, for the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     Read,
-    /// Never submits a command.
+    /// A heartbeat, which never submits a command.
     Heartbeat,
-    /// May create its user.
+    /// A login, which may create its user.
     Login,
     /// A registration, which usually changes nothing durable.
     MaybeDurable,
@@ -133,34 +134,35 @@ pub struct Operation {
     binding_count: usize,
     pub requirement: Requirement,
     pub target: Target,
-    /// A request without credentials is exempt from the requirement.
+    /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
     /// Whether a request accesses more resources than its target. The policy service is then
     /// queried for those that the caller may access; the handler sees no others.
     pub exceeds_target: fn(&Input<'_>) -> bool,
-    /// `None`: the method and the permission decide.
+    /// The effect for the audit log. If `None`, it is derived from the method and the permission.
     pub effect: Option<Effect>,
-    /// `None` if every function mode serves it.
+    /// The module that the operation belongs to; `None` if every function mode serves it.
     pub module: Option<Module>,
-    /// If false, its paths respond with 404.
+    /// Whether the operation is enabled. If not, its paths respond with 404.
     pub is_enabled: fn(&NodeInfo) -> bool,
-    /// The point whose rule limits its rate (`wire/plugins.md` 7.4).
+    /// The rate limit point of the operation (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
-    /// Only clients' requests have one: a histogram for every route would take megabytes per core.
+    /// The latency histogram. Only client requests have one, because one per route would take
+    /// megabytes per core.
     pub histogram: Option<HttpRequest>,
     pub body_bytes_max: usize,
-    /// Whether its body has config contents.
+    /// Whether the request body contains config content.
     pub has_content: bool,
-    /// Whether it waits for the read barrier, because it depends on this node's copy of configs,
-    /// their history or their quotas.
+    /// Whether the operation waits for the read barrier, because it reads this node's copy of
+    /// configs, history or quotas.
     pub reads_configs: bool,
-    /// Whether it counts against the limit of concurrent searches.
+    /// Whether the operation counts against the limit of concurrent searches.
     pub is_search: bool,
-    /// Whether it responds although the memory budget is exhausted.
+    /// Whether the operation responds even if the memory budget is exhausted.
     pub is_essential: bool,
-    /// In the notation of the OpenAPI generator, `describe`.
+    /// The parameters, in the notation of the `describe` module.
     pub parameters: &'static [&'static str],
-    /// By version.
+    /// The response formats of v1, v2 and v3.
     pub formats: [Format; 3],
 }
 
@@ -258,7 +260,8 @@ impl Operation {
         self
     }
 
-    /// The last route requires the permission for this resource instead of the operation's target.
+    /// Makes the most recently added route require the permission for `resource` instead of the
+    /// operation's target.
     pub const fn with_resource(mut self, resource: &'static str) -> Self {
         if let Some(binding) = &mut self.bindings[self.binding_count - 1] {
             binding.resource = Some(resource);
@@ -275,7 +278,7 @@ impl Operation {
         )
     }
 
-    /// Whether it is the long poll, which some clients repeat immediately after an error.
+    /// Whether this is the config long poll, which some clients repeat immediately after an error.
     pub fn is_poll(&self) -> bool {
         matches!(self.handler, Handler::Inline(Inline::Config(ConfigRead::Poll)))
     }
@@ -287,8 +290,8 @@ impl fmt::Debug for Operation {
     }
 }
 
-/// What a handler may return. A JSON value or document is sent in an envelope, and streamed if
-/// it is long.
+/// A handler's return value. A JSON value or document is sent in an envelope, and streamed if it is
+/// long.
 pub(super) trait IntoOutcome {
     fn into_outcome(self, input: &Input<'_>) -> Outcome;
 }

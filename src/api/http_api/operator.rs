@@ -38,7 +38,8 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     if input.flag("debug")?.unwrap_or(false) {
         api.tables.switches().set_local(entry, value).map_err(CallError::invalid)?;
     } else if entry != BASELINES_ENTRY {
-        // That entry has no effect in Nacos, and the server keeps its own data in it.
+        // `BASELINES_ENTRY` is skipped: it has no effect in Nacos, and nacre stores its own data in
+        // it.
         propose(api, entry, value).await?;
     }
     let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
@@ -103,7 +104,7 @@ fn domain(switches: &Switches) -> Value {
         "healthCheckWhiteList": [],
         "checksum": null,
     });
-    // Formatted as a 32-bit float: as a 64-bit one, 0.7 would become 0.699999988.
+    // Format as `f32`, because widening to `f64` would turn 0.7 into 0.699999988.
     all["distroThreshold"] =
         serde_json::from_str(&switches.distro_threshold.to_string()).unwrap_or(Value::Null);
     // Nacos writes both the field's name and the getter's.
@@ -116,9 +117,9 @@ fn domain(switches: &Switches) -> Value {
     all
 }
 
-/// Checks a v1 naming request against the paths that are limited and the server status that is
-/// overridden by switches. `None`: the request continues. The switches' own paths always work, so
-/// that a change can be reverted.
+/// Applies the switches `limitedUrlMap` and `overriddenServerStatus` to a v1 naming request.
+/// Returns `None` if the request may continue. The switches' own paths are exempt, so that a change
+/// can be reverted.
 pub(super) fn forced_response(
     switches: &Switches,
     (method, path, query): (&Method, &str, Option<&str>),

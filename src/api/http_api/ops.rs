@@ -83,7 +83,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
         .route(Post, "/v3/admin/cs/ops/derby/import", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/ops"),
-    // The login page shows these two.
+    // The announcement and the guide are public, because the login page shows them.
     handler!(|_, input| announcement(input))
         .public()
         .v1_format(Format::RestResult)
@@ -110,7 +110,7 @@ fn id_generators(input: &Input<'_>) -> Reply {
     }
 }
 
-/// A query to Nacos' embedded database.
+/// Rejects a query to Derby, Nacos' embedded database.
 fn query_derby(input: &Input<'_>) -> Outcome {
     input.required("sql")?;
     Ok(response::error_in_body(input.version, "The current storage mode is not Derby"))
@@ -124,7 +124,7 @@ fn announcement(input: &Input<'_>) -> Outcome {
     Ok(empty_result(input))
 }
 
-/// A label of an address, from a CMDB.
+/// Stub for the CMDB label of an address. The response is always empty.
 fn label(input: &Input<'_>) -> Outcome {
     input.required("entry")?;
     input.required("label")?;

@@ -14,7 +14,6 @@ use nacre_transport::http1::Method;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// What a route requires of the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RequiredAuth {
     Nothing,
@@ -66,8 +65,9 @@ pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
     (input.source, Protocol::Http)
 }
 
-/// What the policy service allows for a request that accesses more resources than its parameters
-/// name. Without this, a handler sees none of the resources that the policy service controls.
+/// Asks the policy service which namespaces are allowed for a request that accesses more resources
+/// than its parameters name. Without this, a handler sees none of the resources that the policy
+/// service controls.
 ///
 /// # Errors
 /// Too many checks are pending at the policy service.
@@ -107,7 +107,7 @@ pub(super) fn requires_auth(api: &Api, scope: route::Scope) -> bool {
 fn auth_scope(scope: route::Scope) -> Scope {
     match scope {
         route::Scope::Open => Scope::Clients,
-        // No nodes use these paths, so the client must be an administrator.
+        // No nacre node calls the inner paths, so they require an administrator.
         route::Scope::Admin | route::Scope::Inner => Scope::Admin,
         route::Scope::Console => Scope::Console,
     }

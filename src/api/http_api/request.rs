@@ -51,7 +51,7 @@ pub(super) async fn parameters<'a>(
     Ok(form)
 }
 
-/// Returns a long urlencoded body instead of decoding it.
+/// Collects the parameters that are cheap to decode. A long urlencoded body is returned undecoded.
 fn short_parameters<'a>(
     head: &'a Parts,
     route: &Route,
@@ -67,8 +67,8 @@ fn short_parameters<'a>(
     form.add(head.uri.query().unwrap_or_default().as_bytes())?;
     let kind = content_type.split(';').next().unwrap_or_default().trim();
     if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        // A form saved in a file ends with a line break, which is removed. In a config's content it
-        // may belong to the text, so it stays.
+        // Strip the trailing line break of a form that was saved in a file, unless it may be part
+        // of a config's content.
         let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
         let end = match route.operation.has_content {
             true => body.len(),

@@ -8,11 +8,11 @@ use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{StatusCode, header};
 
-/// Bytes of a path that are repeated in a response.
+/// Maximum bytes of a path that are echoed in a response.
 const ECHO_BYTES_MAX: usize = 256;
 
-/// Adds the headers of every API response. A browser that opens one, such as a config of type
-/// `check_html`, runs no scripts, loads nothing and gives the document an origin of its own.
+/// Adds the security headers of every API response. A browser that opens one, such as a config of
+/// type `html`, runs no scripts, loads nothing and gives the document an origin of its own.
 pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     const POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
     // Begins with the policy of Nacos' console. The sandbox still blocks all scripts.
@@ -114,8 +114,8 @@ pub fn status_of(reason: ErrorKind) -> StatusCode {
     StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
 }
 
-/// An error in the format of its version: plain text in v1 and from the parameter check, an
-/// envelope later.
+/// Formats an error for the API version: plain text in v1 and for parameter check errors, otherwise
+/// an envelope.
 pub fn rejection_reply(error: &CallError, version: Version) -> Reply {
     let status = status_of(error.reason);
     if error.plain {

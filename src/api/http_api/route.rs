@@ -59,7 +59,7 @@ pub enum Label {
     Admin,
     /// `nacos.core.api.compatibility.console.enabled`.
     Console,
-    /// Between the nodes of clusters with mixed versions.
+    /// Routes between the nodes of a mixed-version Nacos cluster. Always off.
     Inner,
     /// Always on.
     None,
@@ -97,7 +97,7 @@ pub enum Version {
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     pub verb: Verb,
-    /// Below the context path, unless the route [is at the root](Route::is_at_root).
+    /// The path, relative to the context path unless the route [is at the root](Route::is_at_root).
     pub path: &'static str,
     pub label: Label,
     pub access: Access,

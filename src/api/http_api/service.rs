@@ -90,8 +90,8 @@ pub(super) fn hide_passwords(api: &Api, input: &Input<'_>, service: &mut Service
     }
 }
 
-/// A MySQL checker whose `pwd` is null or absent keeps the stored password, so that a response
-/// with a hidden one can be sent back.
+/// Restores the stored password of a MySQL checker whose `pwd` is null or absent, so that clients
+/// can send back a response in which it was hidden.
 fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) -> Option<String> {
     let Checker::Mysql { user, command, .. } = Checker::parse(checker)? else { return None };
     if HealthChecker::parse(checker).ok()??.password.is_some() {
@@ -126,7 +126,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
 fn settings(input: &Input<'_>) -> Result<Settings, CallError> {
     let protect_threshold = input.double("protectThreshold")?.unwrap_or(0.0) as f32;
     if !protect_threshold.is_finite() {
-        // JSON cannot represent it.
+        // JSON cannot represent NaN or infinity.
         return Err(CallError::invalid("Param 'protectThreshold' is illegal, it is not a number"));
     }
     Ok(Settings { protect_threshold, metadata: metadata(input)?, selector: selector(input)? })

@@ -24,7 +24,7 @@ pub enum ServiceForm {
 }
 
 impl ServiceForm {
-    /// Whether it shows the instances.
+    /// Whether this form includes the instances.
     pub fn has_hosts(self) -> bool {
         matches!(self, Self::Full | Self::Hosts)
     }
@@ -126,7 +126,8 @@ fn map(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     out
 }
 
-/// `triggerFlag`: the protection threshold is reached, so all instances are returned as healthy.
+/// Encodes a list item. `triggerFlag` means that the protection threshold is reached, so all
+/// instances are returned as healthy.
 fn summary(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"name\":", service.key.service());

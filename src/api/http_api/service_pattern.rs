@@ -11,7 +11,7 @@ use regex::bytes::{Regex, RegexBuilder};
 /// Names that one request to the directory returns.
 const PAGE_NAMES: i64 = 8_192;
 
-/// Limits of a regular expression. Beyond them, it is searched as a plain substring.
+/// Limits of a regular expression. A pattern that exceeds them is matched as a plain substring.
 const PATTERN_BYTES_MAX: usize = 512;
 const COMPILED_BYTES_MAX: usize = 256 * 1024;
 const NESTING_MAX: u32 = 16;
@@ -55,7 +55,7 @@ impl ServicePattern {
     }
 }
 
-/// A leading `*` is a wildcard, which an unanchored search implies.
+/// Compiles a pattern. A leading `*` wildcard is dropped, because the search is unanchored.
 fn compile(text: &str, case: Case) -> Option<Regex> {
     RegexBuilder::new(
         Some(text).filter(|it| it.len() <= PATTERN_BYTES_MAX)?.trim_start_matches('*'),

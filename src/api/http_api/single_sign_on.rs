@@ -1,8 +1,8 @@
 //! Console login through an OpenID provider (`auth.md` 17): the browser is redirected to it,
 //! returns with an authorization code, and the page exchanges the code for a token of this server.
 //!
-//! The server stores no login state. It is derived from a random value in an HttpOnly cookie. The
-//! token never appears in a URL.
+//! The server stores no login state: it derives the state from a random value in an HttpOnly
+//! cookie. The token never appears in a URL.
 
 use super::identity::{denial_rejection, login_reply};
 use super::input::Input;

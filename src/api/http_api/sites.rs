@@ -1,5 +1,5 @@
-//! Protection against CSRF and DNS rebinding. A visitor's browser may reach a server that the
-//! attacking site cannot, which suffices if authentication is off.
+//! Protection against CSRF and DNS rebinding. With authentication off, a malicious site could use a
+//! visitor's browser to access a server that it cannot reach directly.
 
 use http::request::Parts;
 use nacre_transport::http1::{Method, header};
@@ -26,7 +26,7 @@ pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str>
 /// Whether a browser uses an unknown name for this server. Any site can point its own name at the
 /// loopback address (DNS rebinding), and then read and write here as a same-origin page.
 fn is_unknown_host(head: &Parts, hosts: &[String]) -> bool {
-    // A header that all browsers send and no page can leave out.
+    // `Accept-Language` identifies browsers: all send it, and no page can omit it.
     if !head.headers.contains_key(header::ACCEPT_LANGUAGE) {
         return false;
     }
@@ -53,7 +53,7 @@ fn is_cross_site_write(head: &Parts) -> bool {
     let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
     match text("sec-fetch-site") {
         Some(site) => site == "cross-site" || site == "same-site",
-        // Browsers omit it over plain HTTP, except to localhost.
+        // Browsers omit `Sec-Fetch-Site` over plain HTTP, except to localhost.
         None => match text(header::ORIGIN.as_str()) {
             Some(origin) => {
                 let host = text(header::HOST.as_str()).unwrap_or_default();

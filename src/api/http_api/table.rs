@@ -34,7 +34,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn each_row_is_reachable() {
+    fn no_route_is_duplicated_or_shadowed() {
         let mut seen = HashSet::new();
         let mut any = HashSet::new();
         for row in ROWS.iter() {
@@ -49,7 +49,7 @@ mod tests {
 
     /// `http-api.md` 1.7: v3 paths have no label, and older paths have one, with a few exceptions.
     #[test]
-    fn labels_follow_the_versions() {
+    fn only_v1_and_v2_routes_have_compatibility_labels() {
         for row in ROWS.iter() {
             let older = row.path.starts_with("/v1/") || row.path.starts_with("/v2/");
             let exempt = ["/v2/cs/history/detail", "/v1/as/nodes", "/v1/cmdb/ops/label"]

@@ -23,11 +23,11 @@ use nacre_shards::naming::host::Host;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, reply};
 use std::collections::BTreeMap;
 
-/// Bytes of one list: about 400,000 instances with a few labels each. A longer one is rejected with
-/// the advice to query by namespace; Prometheus then keeps its previous targets.
+/// Maximum size of a target list: about 400,000 instances with a few labels each. A longer one is
+/// rejected with the advice to query by namespace; Prometheus then keeps its previous targets.
 const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// A longer list is streamed.
+/// Maximum size of a list that is sent in one buffer. A longer one is streamed.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
 /// The exact value that Prometheus requires: `application/json`, and no other character set.
@@ -60,7 +60,8 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             TargetFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
-    // One chunk per query, each beginning with a comma. The status depends on all of them.
+    // Collect one chunk per query, each beginning with a comma. Nothing is sent yet, because the
+    // status depends on all of them.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
     for core in 0..api.info.cores {
@@ -81,7 +82,8 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             for (service, hosts) in rows {
                 match may_read(api, input, &service) {
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
-                    // The status must not reveal to the reader of one group what others contain.
+                    // Deny only if the whole namespace is unreadable, so that the status does not
+                    // reveal what other groups contain.
                     false => is_denied |= !may_read_in(api, input, service.namespace()),
                 }
             }

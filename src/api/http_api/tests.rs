@@ -18,7 +18,7 @@ fn find_route(context_path: &str, method: &Method, path: &str) -> Option<(Verb, 
 }
 
 #[test]
-fn every_row_is_found_below_the_context_path() {
+fn every_route_matches_under_any_context_path() {
     for context_path in ["/nacos", "", "/a/b"] {
         let routes = Routes::new(&table::ROWS, context_path);
         for row in table::ROWS.iter() {
@@ -204,7 +204,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
         ("9.9.9.9", &[("x-forwarded-for", "1.1.1.1")], "9.9.9.9"),
         ("10.0.0.1", &[], "10.0.0.1"),
         ("10.0.0.1", &[("x-forwarded-for", "1.1.1.1")], "1.1.1.1"),
-        // An address that the client put in front itself is not trusted.
+        // An address that the client has prepended is not trusted.
         ("10.0.0.1", &[("x-forwarded-for", "6.6.6.6, 1.1.1.1, 10.0.0.2")], "1.1.1.1"),
         ("10.0.0.1", &[("x-forwarded-for", "6.6.6.6"), ("x-forwarded-for", "1.1.1.1")], "1.1.1.1"),
         ("10.0.0.1", &[("x-real-ip", "1.1.1.1")], "1.1.1.1"),

@@ -3,7 +3,7 @@
 use nacre_runtime::executor::for_each;
 use std::collections::BinaryHeap;
 
-/// The smallest items so far.
+/// Keeps the `capacity` smallest items that were pushed.
 pub(super) struct TopK<T> {
     heap: BinaryHeap<T>,
     capacity: usize,

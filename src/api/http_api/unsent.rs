@@ -1,4 +1,5 @@
-//! Counts large responses until their clients have read them, which some never do.
+//! Accounts for the memory of large responses until their clients have read them, which may never
+//! happen.
 
 use nacre_runtime::heap;
 use nacre_shards::message::result::CallError;
@@ -7,8 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Unread responses may always take this share of the heap limit, or one response.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Beyond that, they may only fill the heap up to this share of its limit. This is below the
-/// threshold that stops state growth, so stalled readers do not block registrations.
+/// Beyond the guaranteed share, unread responses may fill the heap only up to this share of its
+/// limit. This is below the threshold that stops state growth, so stalled readers do not block
+/// registrations.
 const OPPORTUNISTIC_PERCENT: u64 = 60;
 
 /// Bytes of the node's large responses that are not sent yet.

@@ -8,7 +8,7 @@ use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use rustix::process::Pid;
 use std::rc::Rc;
 
-/// The audited request; `None` if there is nothing to record.
+/// Starts the audit record of a request. Returns `None` if the request is not audited.
 pub(super) fn request(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>> {
     let (command, object) = match audit::is_enabled().then_some(request)? {
         Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),

@@ -38,7 +38,7 @@ pub const ENCRYPTED_FORMAT: u32 = 2;
 /// Exit code for a backup that is complete, but may be stale.
 pub const STALE: u8 = 7;
 
-/// A larger file is not a manifest.
+/// Maximum size of a manifest file.
 pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Size of a chunk's length prefix.
@@ -47,30 +47,30 @@ pub const LENGTH_BYTES: usize = 4;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     pub format: u32,
-    /// The version of nacre that wrote it.
+    /// The version of nacre that wrote the backup.
     pub version: String,
     pub made_ms: u64,
-    /// The node and cluster it was taken from.
+    /// The node and cluster that the backup was taken from.
     pub node: String,
     pub cluster: String,
-    /// The last log entry it contains.
+    /// The term and index of the last log entry in the backup.
     pub term: u64,
     pub index: u64,
-    /// By table number.
+    /// The table summaries, by table number.
     pub families: BTreeMap<u8, TableSummary>,
     pub pieces: u64,
     pub bytes: u64,
     /// The checksum of [`STATE`].
     pub sha256: String,
-    /// The key that encrypts its chunks; `None` if they are plaintext.
+    /// The key that encrypts the chunks; `None` if they are plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Envelope>,
     /// The external database with the node's configs, namespaces and users, which the backup lacks.
     /// Not covered by the manifest's checksum, because older versions do not know this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// Why the backup may lack acknowledged writes. It has a checksum of its own, so that older
-    /// versions can still verify the rest.
+    /// The reason that the backup may lack acknowledged writes. It has a separate checksum, so that
+    /// older versions can still verify the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<String>,
     /// The node's `clock` file, so that revisions do not decrease after a restore. Not covered by
@@ -101,10 +101,7 @@ pub enum ManifestError {
 }
 
 impl Manifest {
-    /// The record counts and digests in the form that the store uses.
-    ///
-    /// # Errors
-    /// A digest that is not a hexadecimal number.
+    /// The record counts and digests in the store's format. Fails if a digest is not hexadecimal.
     pub fn totals(&self) -> Result<Totals, ManifestError> {
         let mut totals = Totals::default();
         for (number, table) in &self.families {
@@ -169,11 +166,11 @@ fn checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
     Ok(hex::encode(Sha256::digest(serde_json::to_vec(&covered)?)))
 }
 
-/// The node's side: sends a description of the backup and then its chunks. `stale` is the reason
-/// why they may lack acknowledged writes.
+/// Runs on the node: sends a description of the backup and then its chunks. `stale` is the reason
+/// that they may lack acknowledged writes.
 ///
 /// # Errors
-/// The checkpoint that is written first has failed.
+/// The checkpoint that precedes the backup has failed.
 pub async fn write(
     group: &Group<Replica>,
     stale: Option<&str>,
@@ -205,7 +202,7 @@ pub async fn write(
     Ok(json!({ "pieces": chunk_count }))
 }
 
-/// The tool's side: writes a backup directory.
+/// Writes a backup directory from the node's response.
 #[derive(Debug)]
 pub struct BackupWriter {
     target: PathBuf,
@@ -254,7 +251,7 @@ impl BackupWriter {
         let mut temp_dir = name.to_owned();
         temp_dir.push(format!(".partial-{}", std::process::id()));
         let temp_dir = target.with_file_name(temp_dir);
-        // A killed process with the same pid may have left one.
+        // A killed process with the same PID may have left this directory.
         let _ = fs::remove_dir_all(&temp_dir);
         DirBuilder::new()
             .recursive(true)
@@ -279,9 +276,6 @@ impl BackupWriter {
     }
 
     /// Called at the end of the response: syncs the files and gives the directory its final name.
-    ///
-    /// # Errors
-    /// The response is incomplete, or writing has failed.
     pub fn finish(
         mut self,
         done: &Value,
@@ -394,7 +388,7 @@ pub fn text(manifest: &Manifest, target: &Path) -> String {
     )
 }
 
-/// What the backup lacks or may lack, as lines of text; empty if it holds everything.
+/// Warnings about data that the backup lacks or may lack, one per line.
 pub(super) fn warnings(manifest: &Manifest) -> String {
     let database = manifest.database.iter().map(|database| {
         format!(
@@ -410,9 +404,6 @@ pub(super) fn warnings(manifest: &Manifest) -> String {
 
 /// Describes the backups in `directory` and two levels below it, which covers scheduled backups.
 /// Only their manifests are checked.
-///
-/// # Errors
-/// `directory` cannot be read.
 pub fn list(directory: &Path) -> Result<Vec<Value>, CommandError> {
     let unreadable = |error| CommandError::cannot_run(format!("{}: {error}", directory.display()));
     fs::read_dir(directory).map_err(unreadable)?;
@@ -443,7 +434,8 @@ fn find(path: &Path, depth: usize, rows: &mut Vec<Value>) {
     }
 }
 
-/// Sorted, and without hidden ones, in which the schedule stages its backups.
+/// Lists the subdirectories in sorted order. Skips hidden ones, in which the schedule stages its
+/// backups.
 fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut children = Vec::new();
     for entry in fs::read_dir(path)? {

@@ -13,7 +13,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-/// Timeout for the next line of a response. Even a busy node needs less.
+/// Timeout for the next line of a response; ample even for a busy node.
 const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connects to the node that runs on a data directory; `None` if there is none.
@@ -37,9 +37,6 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
 }
 
 /// Sends a request and passes the parts of the response to the sink.
-///
-/// # Errors
-/// The node rejected the request, the response timed out, or the sink failed.
 pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> CommandResult {
     let io_error = |error: io::Error| {
         let reason = match error.kind() {
@@ -55,8 +52,8 @@ pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Comma
     let mut encoded = serde_json::to_vec(request).map_err(|error| io_error(error.into()))?;
     encoded.push(b'\n');
     match (&stream).write_all(&encoded) {
-        // The node closes without reading when too many clients are connected. Its response reports
-        // that.
+        // When too many clients are connected, the node responds with an error and closes without
+        // reading. Read that response.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(io_error)?,
     }

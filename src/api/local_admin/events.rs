@@ -1,4 +1,4 @@
-//! `nacre events`: every change of instances and configs, as it happens.
+//! `nacre events`: streams changes of instances and configs in real time.
 
 use super::display;
 use super::handler::AdminHandler;
@@ -59,7 +59,7 @@ pub async fn watch(
     let mut batch = EventBatch { events: Vec::new(), is_lost: false };
     loop {
         let events: Vec<_> = batch.events.iter().map(|event| event_json(event)).collect();
-        // Sent even without events: only a write detects that the tool has exited.
+        // Send even an empty batch, because only a write detects that the tool has exited.
         out.part(
             json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume_token() }),
         )

@@ -30,14 +30,14 @@ pub struct StatusSettings {
     pub http: Vec<SocketAddr>,
     pub grpc: Vec<SocketAddr>,
     pub engine: &'static str,
-    /// Why it is not io_uring, if the setting is "auto".
+    /// The reason that io_uring is not used, if the setting is "auto".
     pub engine_reason: Option<String>,
     /// Whether clients must authenticate.
     pub auth_enabled: bool,
     pub known_passwords: Arc<KnownPasswords>,
-    /// HTTP connections of all cores.
+    /// The HTTP connection limit, summed over all cores.
     pub http_connections_max: u64,
-    /// Bytes that stay free on the disk.
+    /// Disk space that the store keeps free.
     pub reserve_bytes: u64,
 }
 
@@ -70,7 +70,7 @@ pub struct AdminHandler {
 }
 
 impl AdminHandler {
-    /// Must be called on the Raft core.
+    /// Creates the handler. Must be called on the Raft core.
     ///
     /// # Errors
     /// The open-files limit is reached.

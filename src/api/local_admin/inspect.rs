@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_and_absent_values_are_readable() {
+    fn plain_output_indents_lists_and_prints_none_for_empty_values() {
         let members = json!({ "members": [{ "address": "a:1", "votes": true }] });
         assert_eq!(plain(&members), "members:\n  - address: a:1\n    voter: true\n");
         assert_eq!(plain(&json!({ "why": null, "wrong": [] })), "reason: none\nerrors: none\n");

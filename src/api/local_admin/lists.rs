@@ -1,5 +1,5 @@
-//! `nacre inspect services|clients|configs`: lists, read in bounded steps in the order of the
-//! tables. The tool sorts them.
+//! `nacre inspect services|clients|configs`. The node reads the lists in bounded steps, in table
+//! order; the tool sorts them.
 
 use super::display;
 use super::handler::AdminHandler;
@@ -148,7 +148,7 @@ fn client(row: &ClientRow, core: u32) -> Value {
     })
 }
 
-/// The configs. On a running node, with their numbers of listeners.
+/// Lists the configs, with their listener counts if the node is running.
 pub async fn configs(
     tables: &Tables,
     handler: Option<&AdminHandler>,

@@ -19,7 +19,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// # Errors
-/// The store cannot be opened or is corrupt, or the files do not contain the data.
+/// Executes a request on the files in `data`. Fails if the store cannot be opened or is corrupt, or
+/// if the request needs a running node.
 pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandResult {
     let only_running = |reason: &str| {
         Err(CommandError::cannot_run(format!(
@@ -110,7 +111,7 @@ fn with_store(
     let disk = Disk::start(store).map_err(open_error)?;
     let result = cores::run_here(async {
         let replica: Rc<ReplicaHandle> = ReplicaHandle::new(core_waker, Arc::default());
-        // The reserve of free disk space may be used: no clients are served.
+        // No disk space is reserved, because no clients are served.
         let settings = Settings {
             reserve_bytes: 0,
             dir: data.join(DIR),

@@ -41,11 +41,12 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let done = offline::handle(data, &Request::Backup, &mut writer)?;
     writer.finish(&done, now_ms, database_marker::read(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
-    // The first member records its address when it starts.
+    // Leave the address empty: the first member records it at startup.
     let address = String::new();
     let draft =
         restore::create_draft(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
-    // Renamed first, because a later attempt deletes a draft.
+    // Rename the draft before the exchange, because a later attempt would delete whatever has the
+    // draft's name.
     let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
     fs::rename(draft, &previous).map_err(failed)?;
     renameat_with(CWD, &previous, CWD, &dir, RenameFlags::EXCHANGE).map_err(|error| {

@@ -1,5 +1,5 @@
-//! `nacre cluster reset`: sets the data of a stopped node aside, so that it joins its cluster as a
-//! new member. Nothing is deleted, and no shell is needed, which the container image lacks.
+//! `nacre cluster reset`: sets the data of a stopped node aside, so that it rejoins its cluster as
+//! a new member. It deletes nothing, and works in the container image, which has no shell.
 
 use super::backup::DIRECTORY_MODE;
 use super::restore::DRAFT;
@@ -21,10 +21,11 @@ const STATE: [&str; 6] =
 /// Prefix of the directories with data that was set aside.
 pub const REPLACED: &str = "replaced-";
 
-/// The empty store of an encrypted node, until the old one has been set aside.
+/// Temporary name of an encrypted node's new, empty store, until the old one has been set aside.
 const NEXT: &str = "raft.reset";
 
-/// An empty file in a store that must be encrypted, but whose key service the reset did not know.
+/// A marker file in a store that must be encrypted, but whose key service was unknown during the
+/// reset.
 const NEEDS_KEY: &str = "needs-key";
 
 /// Whether the node must not start without a key.
@@ -61,7 +62,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
             note = format!("{reason}; the node starts only with nacre.data.kms\n");
         }
     }
-    // The draft of an interrupted restore would prevent the start.
+    // Also move the draft of an interrupted restore, which would prevent startup.
     let previous = set_aside(data, &[DRAFT], now_ms).map_err(failed)?;
     if next.exists() {
         fs::rename(next, data.join(DIR)).map_err(failed)?;
@@ -77,7 +78,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
 pub(super) enum Encryption {
     Off,
     On(Kms),
-    /// The replaced store is encrypted, but does not name its key service, for this reason.
+    /// The replaced store is encrypted, but its key service is unknown. Holds the reason.
     UnknownService(String),
 }
 
@@ -92,7 +93,8 @@ impl Encryption {
             Self::UnknownService(format!("the key service of the old data is unknown ({reason})"))
         };
         let mut encryption = Self::Off;
-        // Only the new store has a key after an interruption between the renames.
+        // After an interruption between the renames, only the new store has a key, so check all
+        // three.
         for store in [DIR, DRAFT, NEXT].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),

@@ -23,8 +23,8 @@ use std::sync::Arc;
 /// Name of the file in the data directory that records the highest revision.
 pub const CLOCK_FILE: &str = "clock";
 
-/// What an empty target directory may contain: settings, the directory at the root of a volume,
-/// what an earlier attempt left, and the clock file of the node's previous data.
+/// Entries that a target directory may contain and still count as empty: settings, a volume's
+/// `lost+found`, leftovers of an earlier attempt, and the clock file of the node's previous data.
 const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, DRAFT, CLOCK_FILE];
 
 /// Name of the store until it is complete.
@@ -78,7 +78,8 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
 /// The key that decrypts the chunks of a backup; `None` if they are plaintext.
 pub type BackupKey = Option<Arc<DataKey>>;
 
-/// `kms` overrides the key service that the backup names, for example if its socket has moved.
+/// Decrypts the backup's key. `kms` overrides the key service that the backup names, for example if
+/// its socket has moved.
 fn backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
     let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
@@ -89,7 +90,7 @@ fn backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
 pub struct RestoreOptions<'a> {
     /// The address that the store records for the node.
     pub address: String,
-    /// `nacre.data.kms`.
+    /// The key service in `nacre.data.kms`.
     pub kms: Option<&'a Kms>,
     /// Set existing data aside instead of rejecting the directory.
     pub replaces: bool,
@@ -141,8 +142,8 @@ pub fn restore(
     ))
 }
 
-/// The key of the new store. It is encrypted if the settings, the replaced store or the backup name
-/// a key service, in this order.
+/// Creates the key of the new store, using the first key service named by the settings, the
+/// replaced store or the backup. `None` means no encryption.
 fn new_key_store(
     manifest: &Manifest,
     data: &Path,
@@ -191,7 +192,7 @@ pub(super) fn create_draft(
     let write_error =
         |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
     let draft = data.join(DRAFT);
-    // Left by an earlier attempt.
+    // Remove the draft of an earlier attempt.
     match fs::remove_dir_all(&draft) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
         _ => {}

@@ -49,7 +49,7 @@ pub struct Schedule {
     /// Free space that a backup must leave on the data directory's file system.
     pub reserve_bytes: u64,
     pub readiness: Readiness,
-    /// Receives the alert.
+    /// The member state, on which the backup alert is set.
     pub members: Members,
     pub metrics: Arc<BackupMetrics>,
 }
@@ -79,7 +79,8 @@ impl Schedule {
             self.report(result.as_ref().err());
             let delay = match result {
                 Ok(delay) => delay,
-                // The backup itself exists. Early retries would only add more that are not deleted.
+                // The backup itself succeeded. Retrying early would only add more backups that
+                // cannot be pruned.
                 Err(BackupError::Retention(_)) => self.settings.interval,
                 Err(_) => {
                     thread::sleep(RETRY_DELAY.min(self.settings.interval));
@@ -91,8 +92,9 @@ impl Schedule {
         }
     }
 
-    /// A starting node may have no data yet. An impaired one may have the only copy of its data,
-    /// and its stale backups displace no current one. Returns false when the node is stopping.
+    /// Waits while the node is starting, because it may have no data yet. Returns false if it is
+    /// stopping. An impaired node is backed up: it may have the only copy of its data, and stale
+    /// backups never displace current ones.
     fn wait_until_started(&self) -> bool {
         loop {
             match self.readiness.get() {

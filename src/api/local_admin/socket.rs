@@ -77,7 +77,7 @@ pub fn open(data: &Path) -> io::Result<UnixListener> {
 }
 
 pub fn close(data: &Path) {
-    // If that fails, connecting is refused, and the next start replaces the file.
+    // If the removal fails, connections are refused and the next start replaces the file.
     let _ = fs::remove_file(data.join(FILE));
 }
 
@@ -164,7 +164,7 @@ struct AdminConnection(Pollable<UnixStream>);
 
 impl AdminConnection {
     /// # Errors
-    /// The socket cannot be watched, or the peer is neither the server's user nor root.
+    /// Wraps an accepted stream. Fails if the peer is neither the server's user nor root.
     fn new(stream: UnixStream) -> io::Result<Self> {
         let uid = peer::credentials(&stream)?.uid;
         if uid != rustix::process::geteuid() && !uid.is_root() {

@@ -7,7 +7,7 @@ use nacre_node::telemetry::health::{Impairment, Readiness};
 use nacre_storage::raft::{DIR, Group};
 use std::path::Path;
 
-/// Read index rounds before a backup counts as stale: together longer than an election.
+/// Read index attempts before a backup counts as stale. Together they take longer than an election.
 const CONFIRMATION_ATTEMPTS: usize = 3;
 
 const DIVERGED: &str = "the node has diverged: its state differs from that of a quorum";
@@ -17,14 +17,14 @@ const BEHIND: &str = "the node was behind the cluster";
 const UNCONFIRMED: &str = "no quorum confirmed that the node was up to date";
 pub const STOPPED: &str = "the node was stopped, so it may be behind the other members";
 
-/// For a running node. A node notices a partition only after a timeout, so its readiness cannot
-/// prove that it is current; a read index round does. Call it before the state is copied.
+/// Checks a running node; call it before the state is copied. Uses a read index round rather than
+/// readiness, because a node notices a partition only after a timeout.
 pub async fn check_running(
     group: &Group<Replica>,
     readiness: &Readiness,
     data: &Path,
 ) -> Option<&'static str> {
-    // A node that is starting has not read the marker yet.
+    // Check the divergence marker too, because a starting node has not read it yet.
     if readiness.has(Impairment::Diverged) || has_diverged(group, data) {
         return Some(DIVERGED);
     }
@@ -45,7 +45,7 @@ pub async fn check_running(
     Some(if readiness.has(Impairment::Behind) { BEHIND } else { UNCONFIRMED })
 }
 
-/// For the files of a stopped node.
+/// Checks the files of a stopped node.
 pub async fn check_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
     if has_diverged(group, data) {
         return Some(DIVERGED);
@@ -53,12 +53,13 @@ pub async fn check_stopped(group: &Group<Replica>, data: &Path) -> Option<&'stat
     (!is_only_voter(group).await).then_some(STOPPED)
 }
 
-/// A marker that cannot be read counts as set.
+/// Whether the divergence marker is set. An unreadable marker counts as set.
 fn has_diverged(group: &Group<Replica>, data: &Path) -> bool {
     state_check::is_marked_diverged(&data.join(DIR), group.identity()).unwrap_or(true)
 }
 
-/// The only voter has every acknowledged write, also if a full disk prevents its election.
+/// Whether this node is the only voter. If so, it has every acknowledged write, even if a full disk
+/// prevents its election.
 async fn is_only_voter(group: &Group<Replica>) -> bool {
     group.has_others().await.is_ok_and(|has_others| !has_others)
 }

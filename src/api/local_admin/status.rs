@@ -203,7 +203,8 @@ fn limits(
         limits.push(limit("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
         let bytes_max = QUEUE_BYTES_MAX as u64;
         limits.push(limit("bytes of commands waiting", counters.queue_bytes, bytes_max));
-        // The reserve may not be used, so it counts as the used part of the free space.
+        // Report the disk reserve as a share of the free space, so that it nears its limit as the
+        // disk fills.
         let reserve = settings.reserve_bytes;
         limits.push(limit("reserve of free bytes", reserve, counters.free_bytes));
     }

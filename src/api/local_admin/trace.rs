@@ -1,5 +1,5 @@
-//! `nacre trace`: which subscribers of a service or listeners of a config were notified when, and
-//! whether they acknowledged it.
+//! `nacre trace`: shows when the subscribers of a service or the listeners of a config were
+//! notified, and whether they acknowledged.
 
 use super::display;
 use super::handler::AdminHandler;
@@ -69,7 +69,7 @@ fn check_name(parts: [&String; 3]) -> Result<(), CommandError> {
     if is_long { Err(CommandError::cannot_run("the name is blank or too long")) } else { Ok(()) }
 }
 
-/// The service, from its owner core.
+/// Describes the service, by querying its owner core.
 async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult {
     let map = nacre_shards::key::CoreMap { cores: handler.context.node.cores };
     let query = Inspection::Service { service: key.clone() };
@@ -94,7 +94,7 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult 
     }))
 }
 
-/// The config, from the tables that every core reads.
+/// Describes the config, from the shared tables.
 fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     handler.group()?;
     let entry = handler.context.replica.tables.get(name);

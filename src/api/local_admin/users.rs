@@ -37,9 +37,6 @@ pub async fn list(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResu
 }
 
 /// Applies a change with `put`. Returns when the store contains it.
-///
-/// # Errors
-/// The change is rejected; the message gives the reason and what to do instead.
 pub async fn change<E: Display>(
     tables: &Tables,
     put: impl AsyncFn(Bytes) -> Result<CommandReply, E>,

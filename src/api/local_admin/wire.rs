@@ -34,7 +34,7 @@ pub const EXIT_CANNOT_RUN: u8 = 2;
 #[serde(rename_all = "kebab-case")]
 pub enum Request {
     Status,
-    /// The log, the checkpoint and the members.
+    /// Requests the status of the log, the checkpoint and the members.
     Store,
     Services(ListRequest),
     Clients(ListRequest),
@@ -62,10 +62,10 @@ pub enum MemberChange {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ListRequest {
     pub namespace: Option<String>,
-    /// A part of the name; empty for all.
+    /// A substring of the name; empty matches all.
     pub name: String,
     pub limit: usize,
-    /// Where the previous list ended.
+    /// The cursor from the previous response.
     pub from: Option<String>,
 }
 
@@ -164,7 +164,7 @@ pub trait ResponseWriter {
 /// Receives the parts of a response in the tool.
 pub trait Sink {
     /// # Errors
-    /// The part cannot be stored; the rest of the response is abandoned.
+    /// Receives one JSON part. An error abandons the rest of the response.
     fn part(&mut self, part: Value) -> io::Result<()>;
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()>;
 }

@@ -28,7 +28,7 @@ pub struct Caller<'a> {
     pub grant: Option<&'a Grant>,
 }
 
-/// What a stream was authorized for. Empty until its first check.
+/// The authorization of a stream. Empty until its first check.
 #[derive(Default)]
 pub struct Grant(OnceCell<Granted>);
 
@@ -93,7 +93,7 @@ impl Caller<'_> {
         claims.map(drop).inspect_err(|denial| self.audit(Action::Write, &unknown, Err(*denial)))
     }
 
-    /// `None` while clients need no authentication.
+    /// Verifies the call's credentials. Returns `None` if client authentication is off.
     async fn claims(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let authenticator = &self.api.authenticator;
         if !authenticator.is_enabled_for(Scope::Clients) {

@@ -10,7 +10,7 @@ use nacre_transport::grpc::Status;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// The audited request of a call; `None` if there is nothing to record.
+/// Starts the audit record of a call. Returns `None` if the call is not audited.
 pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let is_durable = match op {
         Op::Publish | Op::Remove | Op::Batch => true,

@@ -10,10 +10,10 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, Weak};
 
-/// Bytes that a cache keeps alive. Beyond that, it releases all its bodies.
+/// Maximum bytes that a cache keeps alive. Beyond that, it releases all its bodies.
 const RETAINED_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes that count for each entry besides its key and its body.
+/// Bytes charged per entry in addition to its key and body.
 const OVERHEAD_BYTES: usize = 192;
 
 /// The body of one version `V` for each key `K`.

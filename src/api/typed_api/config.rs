@@ -231,7 +231,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcom
     with_content(&response, GET_CONTENT_FIELD, &lookup)
 }
 
-/// Empty for an absent config.
+/// The MD5 of the config; empty if it is absent.
 fn md5_of(lookup: &ReadResult) -> String {
     lookup.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
 }
@@ -281,9 +281,10 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     {
         return Err(CallError::busy(MAY_BE_BEHIND).into());
     }
-    // Without a copy, the client gets a first response even if the config is absent.
+    // A client without a copy gets a first response even if the config is absent.
     let mut is_due = client_md5.is_empty();
-    // Only a poll can detect that a copy from another node is outdated.
+    // A client's copy may be newer than this node's, so send nothing until a poll finds it
+    // outdated.
     let mut may_send = is_due;
     loop {
         let changed = || {

@@ -14,7 +14,8 @@ use std::sync::{Arc, Weak};
 /// Smaller contents are decoded for each reader, and leave the cache to the large ones.
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
-/// By config and index of the gray variant. Each change of a config makes a new [`Entry`].
+/// Decoded contents by config and gray variant index. The [`Entry`] serves as the version, because
+/// each change creates a new one.
 type Contents = BodyCache<(ConfigKey, Option<usize>), Weak<Entry>>;
 
 thread_local! {
@@ -22,10 +23,8 @@ thread_local! {
     static CONTENTS: Contents = Contents::default();
 }
 
-/// The decrypted content of the variant that was found; empty if there is none.
-///
-/// # Errors
-/// There is not enough memory to decode it.
+/// The decrypted content of the variant that was found; empty if there is none. Fails if there is
+/// no memory to decode it.
 pub fn plain_content(lookup: &ReadResult) -> Result<Bytes, CallError> {
     let (entry, gray, variant) = match (lookup, lookup.variant()) {
         (ReadResult::Formal(entry), Some(variant)) => (entry, None, variant),

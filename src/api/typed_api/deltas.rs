@@ -18,12 +18,12 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-/// A log may be as large as the service's list, within these bounds. Both are measured in JSON,
-/// which is larger than the log's own encoding.
+/// A log's size limit is the size of the service's list, clamped to these bounds. Sizes are
+/// measured in JSON, which is larger than the log's own encoding.
 const LOG_BYTES_MIN: usize = 16 << 10;
 const LOG_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes that count for each step besides its instances.
+/// Bytes charged per step in addition to its instances.
 const STEP_BYTES: usize = 64;
 
 /// The field number of `SubscribeResponse.delta`.
@@ -63,7 +63,7 @@ struct Change {
     delta: Vec<u8>,
 }
 
-/// One stream's use of a log. The log ends with its last subscriber.
+/// One stream's handle to a log. The log is removed with its last subscriber.
 pub struct Subscriber<'a> {
     logs: &'a DeltaLogs,
     filter: &'a Filter,
@@ -77,8 +77,8 @@ impl DeltaLogs {
 }
 
 impl Subscriber<'_> {
-    /// Returns the position of `view`, which must be the service's latest, and the response that
-    /// leads there from `base`. Without a response, the subscriber needs the full list.
+    /// Returns the position of `view`, which must be the service's latest, and the delta response
+    /// from `base` to it. If there is no delta, the subscriber needs the full list.
     pub fn advance(
         &mut self,
         base: Option<&Rc<Position>>,
@@ -100,7 +100,7 @@ impl Subscriber<'_> {
 
 impl Drop for Subscriber<'_> {
     fn drop(&mut self) {
-        // The other reference is the table's.
+        // A count of 2 means that only this subscriber and the table hold the log.
         if self.log.as_ref().is_some_and(|log| Rc::strong_count(log) == 2) {
             self.logs.0.borrow_mut().remove(self.filter);
         }
@@ -135,11 +135,12 @@ impl Log {
         }
     }
 
-    /// `None` if the step is too large for the log or for the free memory.
+    /// Computes the step to `view`. Returns `None` if it is too large for the log or for the free
+    /// memory.
     fn step_to(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<Step> {
         let diff = view.diff(&self.view, filter, bytes_max, &RandomState::new())?;
         let bytes = STEP_BYTES + diff.updated.len() + diff.removed.len();
-        // The parsed instances and their encoding.
+        // Reserve memory for the parsed instances and their encoding.
         let _room = heap::reserve(2 * bytes)?;
         // A parse error is reported when the full list is sent instead.
         let parse = |json: &[u8]| serde_json::from_slice::<Vec<Listed>>(json).ok();

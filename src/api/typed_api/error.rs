@@ -1,4 +1,4 @@
-//! Why a call fails, as a gRPC status.
+//! The error of a typed call, as a gRPC status.
 
 use nacre_proto::code::Code;
 use nacre_proto::typed::status::bad_field;

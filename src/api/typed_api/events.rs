@@ -61,7 +61,8 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     }
 }
 
-/// A stream holds its filter, and every core compares each event with it.
+/// Whether the filter is small enough. It is limited because the stream holds it and every core
+/// compares each event with it.
 fn is_within_limits(request: &WatchEventsRequest) -> bool {
     request.namespaces.len().max(request.kinds.len()) <= FILTER_ENTRIES_MAX
         && request.namespaces.iter().all(|name| name.len() <= NAMESPACE_BYTES_MAX)
@@ -147,7 +148,6 @@ fn instance(host: &Host) -> Instance {
 mod tests {
     use super::*;
 
-    /// The numbers of `events.proto`.
     #[test]
     fn event_kind_numbers_match_the_schema() {
         for (number, kind) in (1..).zip(Kind::ALL) {

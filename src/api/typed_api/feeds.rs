@@ -34,7 +34,7 @@ pub struct Feed {
     latest: RefCell<Option<Result<Arc<View>, CallError>>>,
     /// The wakers of streams that wait for a newer revision.
     wakers: RefCell<Slab<Waker>>,
-    /// Dropping it cancels the watch.
+    /// The task that watches the service. Dropping it cancels the watch.
     task: RefCell<Option<Task<()>>>,
     feeds: Weak<Feeds>,
     pub delta_logs: DeltaLogs,
@@ -52,7 +52,8 @@ impl Feeds {
     }
 
     /// # Errors
-    /// [`SUBSCRIBED_SERVICES_MAX`] other services are watched already.
+    /// Returns the feed of a service, creating it if necessary. Fails if
+    /// [`SUBSCRIBED_SERVICES_MAX`] other services are already watched.
     pub fn watch(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
         let existing = self.watched.borrow().get(&key).and_then(Weak::upgrade);
         if let Some(feed) = existing.filter(|feed| !feed.has_ended()) {
@@ -83,7 +84,7 @@ impl Feed {
         &self.key
     }
 
-    /// The state of the service, as soon as its revision is higher than this one.
+    /// Waits for a view of the service with a revision higher than `after`.
     pub fn newer(&self, after: u64) -> NextView<'_> {
         NextView { feed: self, after, waker_key: None }
     }
@@ -165,7 +166,7 @@ async fn run_feed(shard_client: ShardClient, feed: Weak<Feed>) {
             CallResult::View(view) => Ok(view),
             CallResult::Rejected(rejection) => Err(rejection),
             other => {
-                debug_assert!(false, "{other:?} is not an answer to this call");
+                debug_assert!(false, "unexpected reply: {other:?}");
                 Err(CallError::new(
                     ErrorKind::Failed,
                     nacre_proto::code::Code::ServerError,

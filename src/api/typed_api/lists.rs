@@ -25,7 +25,7 @@ impl ListCache {
         if let Some(message) = self.0.get(&key, |revision| *revision == view.revision) {
             return Ok(message);
         }
-        // The JSON, its parsed form and the message.
+        // Reserve memory for the JSON, its parsed form and the message.
         let _room = heap::reserve(view.bytes() * 3)
             .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
@@ -51,7 +51,8 @@ pub(super) fn instance(host: Listed) -> Instance {
     }
 }
 
-/// A full `SubscribeResponse` has the same fields, so one encoding serves both calls.
+/// Converts a JSON instance list to a message. A full `SubscribeResponse` has the same fields, so
+/// one encoding serves both calls.
 fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
     let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
         RpcError::new(Status::Internal, format!("failed to decode the instance list: {error}"))

@@ -102,7 +102,8 @@ impl Caller<'_> {
                 let cancel = Call::Lock(Box::new(LockCall::Cancelled { release: true }));
                 let waited =
                     async { Ok(self.api.shard_client.call_cancellable(call, cancel).await) };
-                // Such a caller could neither renew nor release a later grant.
+                // Stop waiting if the caller is revoked or its token expires, because it could not
+                // renew or release the lock.
                 let denied = future::or(self.until_revoked(), self.until_expired());
                 future::or(waited, denied).await?
             }

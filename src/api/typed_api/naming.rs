@@ -95,7 +95,8 @@ impl InstanceRequest {
         let pairs = instance.metadata.into_iter();
         let mut pairs: Vec<_> = pairs.map(|(key, value)| (key.into(), value.into())).collect();
         if ![0, LEASE_MS].contains(&lease_ms) {
-            // Stored in the metadata keys that HTTP clients use, so that all Nacos tools show it.
+            // The lease is stored in the metadata keys that HTTP clients use, so that all Nacos
+            // tools show it.
             let times = [
                 (HEART_BEAT_INTERVAL, lease_ms / 6),
                 (HEART_BEAT_TIMEOUT, lease_ms / 2),
@@ -121,7 +122,8 @@ impl InstanceRequest {
     }
 }
 
-/// The outcome of a call that persistent instances send through the log.
+/// Converts the reply to an instance write, which for persistent instances goes through the Raft
+/// log.
 fn commit_result(reply: CallResult) -> Outcome<()> {
     match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
@@ -134,7 +136,7 @@ fn commit_result(reply: CallResult) -> Outcome<()> {
 }
 
 fn unexpected_reply(reply: &CallResult) -> RpcError {
-    debug_assert!(false, "{reply:?} is not an answer to this call");
+    debug_assert!(false, "unexpected reply: {reply:?}");
     RpcError::new(Status::Internal, "internal error: unexpected response type")
 }
 
@@ -259,12 +261,12 @@ pub async fn query(
     if let Call::List { name, .. } = &call {
         caller.authorize_service(Action::Read, name).await?;
     }
-    // The size is not known yet, so this waits only for a client that does not read.
+    // The response size is not known yet, so this waits only while the client is not reading.
     client.ready_with(|| (), |()| None).await;
     encoder.message(caller.api, caller.api.call_shard(call).await?)
 }
 
-/// What a subscriber is sent next: a delta, or else the full list of the view.
+/// The next message for a subscriber: a delta, or else the view's full list.
 struct Update {
     view: Arc<View>,
     delta: Option<Bytes>,
@@ -276,8 +278,8 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
     let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
     let mut position = None;
-    // The client has a list. If this node has just started, the providers may not have
-    // re-registered yet.
+    // Withhold an empty list from a client that already has one while this node has just started,
+    // because providers may not have re-registered yet.
     let has_list = after > 0;
     let is_withheld = |view: &View| has_list && view.is_empty() && !caller.api.redo.is_over();
     loop {

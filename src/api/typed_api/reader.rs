@@ -1,4 +1,4 @@
-//! The identity of a stream's client, and what it may read.
+//! The identity and read permissions of a stream's client.
 
 use super::RpcError;
 use nacre_auth::Scope;
@@ -19,7 +19,7 @@ pub struct StreamAccess {
     user: Option<Subject>,
     /// The epoch of the permissions at the last check.
     epoch: u64,
-    /// What the policy service allowed when the stream began.
+    /// The namespaces that the policy service allowed when the stream began.
     namespace_access: NamespaceAccess,
     /// The only namespaces that an anonymous reader may read.
     namespaces: Option<Rc<[String]>>,
@@ -27,7 +27,7 @@ pub struct StreamAccess {
 
 impl StreamAccess {
     /// # Errors
-    /// Authentication is required and has failed.
+    /// Authenticates the client of a stream, if authentication is required.
     pub async fn new(
         authenticator: &Authenticator,
         metadata: Metadata,

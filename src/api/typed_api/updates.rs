@@ -1,4 +1,4 @@
-//! Sends a stream the latest state of what it watches.
+//! Sends the latest state of a watched resource to a stream.
 //!
 //! Nothing is queued: the state is read when the client can receive a message, so a stream that
 //! waits holds no outdated copy, and changes in the meantime are coalesced.
@@ -15,8 +15,8 @@ use std::time::Duration;
 /// The interval at which a stream retries while there is no memory for its message.
 const RETRY_MS: u32 = 200;
 
-/// Retries until the stream ends with UNAVAILABLE. They outlast the connections that hold memory
-/// without reading.
+/// Maximum retries before the stream ends with UNAVAILABLE. They last long enough for stalled
+/// connections that hold memory to be closed.
 const RETRIES_MAX: u32 = 2 * STALL_MS / RETRY_MS;
 
 /// Sends one update and waits until the client can receive another.

@@ -209,7 +209,7 @@ async fn persistent_at(api: &Api, address: &Address) -> Result<Vec<PublisherRow>
 /// The instances that a connection publishes: its home core has the services, their owners have the
 /// instances.
 pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
-    // Ordered by service, then by arrival.
+    // Rows are ordered by service, then by arrival.
     let mut rows = BTreeMap::new();
     let mut from = Some(0);
     while let Some(offset) = from {
@@ -262,7 +262,7 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow
     Ok(rows)
 }
 
-/// The ids of connections, and when they were last active, Unix ms. Blank if a connection has
+/// Returns each connection's ID and last activity in Unix ms. The ID is blank if the connection has
 /// closed meanwhile.
 pub async fn ids(
     api: &Api,

@@ -30,7 +30,7 @@ struct AddressFilter<'a> {
 impl<'a> AddressFilter<'a> {
     fn from_input(input: &'a Input<'_>) -> Result<Self, CallError> {
         let port = input.get("port").map(|_| input.required_int("port")).transpose()?;
-        // Only validated: the service name already decides the kind.
+        // `ephemeral` is validated but ignored, because the service determines the instance kind.
         input.flag("ephemeral")?;
         Ok(Self { ip: input.get("ip").map(str::trim), port })
     }
@@ -79,7 +79,7 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallEr
             Client::Persistent => format!("{}:{}#false", row.ip, row.port),
         };
         let cluster = if version == Version::V3 { "clusterName" } else { "cluster" };
-        // Blank if the connection closed between the two queries.
+        // The ID is blank if the connection closed between the two queries.
         let is_open = !id.is_empty();
         is_open.then(
             || json!({ "clientId": id, "ip": row.ip, "port": row.port, cluster: row.cluster }),
@@ -209,8 +209,8 @@ pub(super) fn may_read(
     )
 }
 
-/// Whether a name contains the parts of an expression, separated by `.*`, in this order. Nacos
-/// compiles a regular expression here, with which a client could cause any amount of work.
+/// Whether a name contains the parts of an expression, separated by `.*`, in order. Nacos compiles
+/// a regular expression here, which lets a client cause unbounded work.
 fn matches(expression: &str, name: &str) -> bool {
     let mut rest = name;
     for part in expression.split(".*").filter(|part| !part.is_empty()) {
@@ -234,7 +234,7 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
     let (namespace, grouped) = key.split_once("##").unwrap_or((PUBLIC, key));
     let (group, service) = grouped.split_once("@@").unwrap_or(("", grouped));
     let checked_group = if group.is_empty() { DEFAULT_GROUP } else { group };
-    // The route's own check uses other parameters, which this path does not have.
+    // Authorize here, because the route's check reads parameters that this path does not have.
     if !may_read(api, input, (namespace, checked_group, service)) {
         return Ok(identity::denied(Denial::Forbidden, input.path));
     }

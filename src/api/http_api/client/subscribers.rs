@@ -26,9 +26,10 @@ const MERGED_MAX: u64 = 100_000;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SubscriberQuery {
     name: ResourceName,
-    /// Matches all services of the namespace whose group and name contain these strings.
+    /// If set, the query matches all services in the namespace whose group and name contain those
+    /// in `name`.
     is_like: bool,
-    /// Connections of one client count as one.
+    /// If set, connections of the same client count as one subscriber.
     are_merged: bool,
 }
 

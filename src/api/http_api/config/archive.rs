@@ -22,17 +22,18 @@ use zip::{CompressionMethod, ZipArchive, ZipWriter};
 /// Maximum entries of an imported file.
 const ENTRIES_MAX: usize = 10_000;
 
-/// End-of-directory records in an imported file. Each archive stored inside it adds one.
+/// Maximum end-of-directory records in an imported file. Each nested archive adds one.
 const END_RECORDS_MAX: usize = 16;
 
 /// Size of the chunks in which an archive is written.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Chunks that one step may produce (1 GiB), for one config or for the final central directory,
-/// which has about 100 bytes per entry. Exceeding this is an error, which closes the connection.
+/// Maximum chunks (1 GiB) that one step may produce, for one config or for the final central
+/// directory, which has about 100 bytes per entry. Exceeding it is an error that closes the
+/// connection.
 const CHUNKS_MAX: usize = 4_096;
 
-/// Total unpacked bytes of all entries: above the request body limit, for text that compresses
+/// Maximum unpacked size of all entries. Exceeds the request body limit, because text compresses
 /// well.
 const CONTENTS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
@@ -76,7 +77,7 @@ pub struct UnrecognizedEntry {
     pub missing_from: Option<MissingFrom>,
 }
 
-/// Where a config is missing: in the metadata or among the files.
+/// The part of the archive from which a config is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingFrom {
     Metadata,

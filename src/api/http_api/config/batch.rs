@@ -1,4 +1,4 @@
-//! The atomic batch, and the baselines that it records.
+//! Atomic batch writes of configs, and the baselines that they record.
 
 use super::reader::ReadAccess;
 use super::{HandlerError, HandlerResult, NameParams, author, commit_result, done, history};
@@ -51,7 +51,7 @@ impl LogEntry {
     }
 }
 
-/// The fields after `content` are the parameters of a single publish.
+/// One batch item. The fields after `content` match the parameters of a single publish.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Item {
@@ -125,7 +125,7 @@ pub async fn apply(api: &Api, input: &Input<'_>) -> HandlerResult {
 async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = namespace(input);
     if input.body.is_empty() {
-        // Without items, the parameters name the resource, as on other routes.
+        // With an empty body, authorize the resource in the parameters, as other routes do.
         authorize(api, input, [&input.text("groupName"), &input.text("dataId")]).await?;
     }
     let dry_run = match input.form.get("dryRun") {

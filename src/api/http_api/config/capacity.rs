@@ -27,7 +27,7 @@ const CONTENT_BYTES: u32 = 102_400;
 const AGGREGATE_COUNT: u32 = 10_000;
 const AGGREGATE_BYTES: u32 = 1_024;
 
-/// The namespace or group of a request. It must be a valid name for configs.
+/// The namespace or group that a request refers to. It must be valid in config names.
 fn subject<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), HandlerError> {
     let group = input.either("groupName", "group").map(str::trim);
     let namespace = input.either("namespaceId", "tenant").map(str::trim);

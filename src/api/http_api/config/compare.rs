@@ -1,7 +1,7 @@
 //! Compares the configs of two namespaces (`/v3/console/nacre/compare`).
 //!
-//! Both are scanned in name order, on the core's helper thread. One response covers a bounded
-//! range; `next` is the cursor for the following request.
+//! Both namespaces are scanned in name order, on the core's helper thread. One response covers a
+//! bounded range; `next` is the cursor for the following request.
 
 use super::reader::ReadAccess;
 use super::search::{namespace, paging};
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Configs compared per response: some tens of milliseconds.
+/// Maximum configs compared per response, which takes some tens of milliseconds.
 const COMPARED_MAX: usize = 50_000;
 
 struct Comparison {
@@ -105,7 +105,7 @@ impl Comparison {
                 (Some(left), None) => (Ordering::Less, left),
                 (None, Some(right)) => (Ordering::Greater, right),
             };
-            // The cursor is a name, so it must be one that the user may read.
+            // The cursor reveals a config name, so stop only at a config that the user may read.
             let is_full = compared >= COMPARED_MAX || rows.len() == self.rows_max;
             if is_full && self.reader.may_read_config(key) {
                 next = Some(<[&str; 2]>::from(parts(key)).join("/"));
@@ -125,8 +125,8 @@ impl Comparison {
         json!({ "items": rows, "same": same, "next": next })
     }
 
-    /// Null if the config is equal in both; `None` if the user may not read it, or it is a
-    /// projection.
+    /// Compares one config in both namespaces. Returns JSON null if it is equal, and `None` if it
+    /// is a projection or the user may not read it.
     fn difference(&self, (group, data_id): (&str, &str)) -> Option<Value> {
         let [left, right] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })

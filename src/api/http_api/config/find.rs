@@ -25,10 +25,10 @@ use serde_json::{Value, json};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Names compared per response: some tens of milliseconds.
+/// Maximum names compared per response, which takes some tens of milliseconds.
 const NAMES_MAX: usize = 200_000;
 
-/// Content bytes searched per response: about 100 ms.
+/// Maximum content bytes searched per response, which takes about 100 ms.
 const CONTENTS_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Matching services that are checked for permission in one turn.
@@ -43,7 +43,7 @@ struct Search {
     reader: ReadAccess,
     /// Restricts the search to this namespace.
     namespace: Option<String>,
-    /// In lower case.
+    /// The search text, in lower case.
     text: String,
     in_contents: bool,
     rows_max: usize,
@@ -92,7 +92,8 @@ fn position(text: &str) -> Result<Position, CallError> {
     parts.try_into().map_err(invalid)
 }
 
-/// The first readable matches: more than `rows_max` if there are that many.
+/// Finds the first readable services that match `text`. Returns more than `rows_max` if the list
+/// must be truncated.
 async fn services(
     api: &Api,
     (reader, only_namespace): (&ReadAccess, Option<&str>),

@@ -1,4 +1,4 @@
-//! Named gray releases, the beta variant, which `betaIps` creates, and details of a config.
+//! Named gray releases, the beta variant (created by `betaIps`), and config details.
 
 use super::write::{explain_comment, publish_request, send_remove};
 use super::{
@@ -29,8 +29,8 @@ fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerErro
     Ok(validate::read::entry(&api.tables, &api.info.config, parts)?)
 }
 
-/// All data of a formal config. If there is none: an empty response in v1, null for the console,
-/// and otherwise 404. Released versions of the CLI depend on 404 from the console's route.
+/// Returns all data of a formal config. A missing config gives an empty response in v1, null for
+/// the console, and otherwise 404. Released CLI versions depend on 404 from the console's route.
 pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let Some((name, formal)) = entry.as_deref().and_then(render::formal) else {
@@ -45,7 +45,8 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let _reservation = render::reserve(formal)?;
     let json = match input.version {
         Version::V3 => {
-            // Not in Nacos, whose console queries the beta of each config.
+            // `hasBeta` and `grayNames` are nacre extensions; Nacos' console queries the beta of
+            // each config.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(render::gray_names);
             let more = json!({ "hasBeta": has_beta, "grayNames": names });
@@ -70,8 +71,8 @@ pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(response::rest_result(json.to_string().as_bytes()))
 }
 
-/// The beta variant. If there is none: null in v1 and for the console, whose editor requests it
-/// first; 404 elsewhere.
+/// Returns the beta variant. A missing one gives null in v1 and for the console, whose editor
+/// requests it first, and otherwise 404.
 pub fn beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
@@ -102,7 +103,6 @@ pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     })
 }
 
-/// A named gray release.
 pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let name = gray_name(input)?;
@@ -121,7 +121,7 @@ pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Creates or replaces a named gray release.
 pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = publish_request(input)?;
-    // The rule alone selects the variant.
+    // Drop `tag` and `betaIps`, because only the gray rule may select the variant.
     request.addition.0.retain(|(key, _)| !matches!(key.as_str(), "tag" | "betaIps"));
     let name = gray_name(input)?;
     let expression = input.either("grayMatchRuleExp", "grayRuleExp");
@@ -149,7 +149,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let name = gray_name(input)?;
-    // The command also accepts a tag in place of a name, and would remove that tag's variant.
+    // Skip the removal if the name matches only a tag, because the command would remove that tag's
+    // variant.
     let is_only_a_tag = entry.is_some_and(|entry| {
         entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
     });

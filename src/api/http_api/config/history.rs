@@ -24,10 +24,11 @@ use std::collections::HashSet;
 /// Rows read at a time to find the change that followed an update.
 const SCAN_PAGE_SIZE: usize = 500;
 
-/// Rows that one request for the latest changes reads, including those that the user may not see.
+/// Maximum rows scanned by one request for recent changes, including rows that the user may not
+/// see.
 const RECENT_ROWS_MAX: usize = 20_000;
 
-/// Marks a list that is shorter than requested although older rows exist.
+/// Response header for a list that is shorter than requested although older rows exist.
 const TRUNCATED: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// v1: one page with `search=accurate`, otherwise one row.
@@ -67,7 +68,7 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     let (reader, mut seen) = (ReadAccess::new(api, input), HashSet::new());
     let mut is_listed = |row: &HistoryRow| {
-        // A database also has rows of configs that were created again.
+        // An external database also returns deletions of configs that were later recreated.
         let exists = || api.tables.get(row.key.name()).is_some_and(|it| it.formal.is_some());
         row.class().is_user()
             && reader.may_read_config(&row.key)
@@ -95,7 +96,7 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED, "true") } else { reply })
 }
 
-/// One row with its content.
+/// Returns one history row with its content.
 pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let number = id(input, "nid")?;
@@ -233,7 +234,7 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
 }
 
 fn unexpected_state_reply(reply: &StateReply) -> HandlerError {
-    debug_assert!(false, "{reply:?} is not an answer to this question");
+    debug_assert!(false, "unexpected reply: {reply:?}");
     HandlerError::Rejected(CallError::new(
         ErrorKind::Failed,
         Code::ServerError,

@@ -45,7 +45,8 @@ pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     // Up to v2, the default namespace is blank in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
     for_each(gather(api, input, ListenerQuery::Client(ip.to_owned())).await?, |(key, md5)| {
-        // Safe without decoding: a namespace has no characters that are escaped in a group key.
+        // Splitting needs no decoding, because a namespace contains no characters that a group key
+        // escapes.
         let Some((name, namespace)) = key.rsplit_once('+') else { return };
         // The route's permission covers one namespace, but `all` returns others, too.
         if (all || namespace == requested) && may_read(api, input, &key) {
@@ -125,7 +126,7 @@ pub async fn local_listeners(
 fn status(input: &Input<'_>, kind: &str, listeners: Map<String, Value>) -> HandlerResult {
     let (head, is_v3) = match input.version {
         Version::V3 => (format!(r#"{{"queryType":"{kind}","listenersStatus":"#), true),
-        // Nacos' spelling.
+        // The misspelled field name is Nacos'.
         _ => (r#"{"collectStatus":200,"lisentersGroupkeyStatus":"#.to_owned(), false),
     };
     let document = Document::default().text(head).value(listeners.into()).text("}");

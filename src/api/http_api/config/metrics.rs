@@ -54,7 +54,7 @@ pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     })
 }
 
-/// The config's key as the client sends it: up to 2.x it has no part for the default namespace.
+/// The config's key as the client sends it. Clients up to 2.x omit the default namespace.
 fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
@@ -64,7 +64,7 @@ fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
     Ok(plain.unwrap_or(&key).into())
 }
 
-/// Invalid responses are ignored.
+/// Adds the metrics of one client response to `metrics`. Ignores an invalid response.
 fn merge(metrics: &mut Map<String, Value>, json: &[u8]) {
     if let Ok(MetricResponse { metrics: Some(reported) }) = serde_json::from_slice(json) {
         metrics.extend(reported);

@@ -8,18 +8,18 @@ use nacre_shards::message::result::CallError;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// Concurrent operations of one kind.
+/// Limits on concurrent operations of one kind.
 #[derive(Debug, Clone, Copy)]
 struct Limit {
     per_tenant: usize,
     per_core: usize,
 }
 
-/// Searches and reviews. With more, jobs would only wait for the core's job thread.
+/// Limit for searches and reviews. Additional jobs would only queue for the core's job thread.
 const SEARCHES: Limit = Limit { per_tenant: 4, per_core: 16 };
 
-/// Each export takes as long as its client reads, with at most a minute between two chunks, and
-/// holds the configs it found and about 280 bytes for each: 27 MiB for 100,000 configs.
+/// Limit for exports. An export lasts while its client reads, with at most a minute between chunks.
+/// It holds its configs plus about 280 bytes each: 27 MiB for 100,000 configs.
 const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
 
 /// Each import holds up to 64 MiB until its last config is written.
@@ -46,12 +46,12 @@ pub struct Permit {
 }
 
 impl Permits {
-    /// For requests that search many configs or clients.
+    /// Permits for requests that scan many configs or clients.
     pub fn for_searches(metrics: metrics::Core) -> Self {
         Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), metrics)
     }
 
-    /// For files that are generated while they are sent.
+    /// Permits for files that are generated while they are sent.
     pub fn for_exports(metrics: metrics::Core) -> Self {
         Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), metrics)
     }
@@ -71,7 +71,7 @@ impl Permits {
     /// Takes a permit for the current tenant.
     ///
     /// # Errors
-    /// 503: the tenant or the core is at its limit.
+    /// 503 if the tenant or the core is at its limit.
     pub fn acquire(&self) -> Result<Permit, CallError> {
         self.acquire_as(Tenant::current())
     }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn exports_and_searches_do_not_wait_for_each_other() {
+    fn exports_and_searches_have_separate_limits() {
         let metrics = Metrics::new(1, &[]);
         let (searches, exports) =
             (Permits::for_searches(metrics.core(0)), Permits::for_exports(metrics.core(0)));

@@ -25,7 +25,7 @@ use nacre_shards::validate::poll::{hold_ms, parse_items};
 use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
 use nacre_transport::http1::{StatusCode, form, pause, reply};
 
-/// From this `Client-Version` on, in digits, a short poll gets an empty response.
+/// The first `Client-Version` (as digits) whose short polls get an empty response.
 const EMPTY_RESPONSE_FROM: u32 = 204;
 /// The version assumed if the header is missing.
 const UNKNOWN_VERSION: u32 = 200;
@@ -33,8 +33,8 @@ const UNKNOWN_VERSION: u32 = 200;
 pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let malformed = || CallError::invalid("invalid probeModify");
     let text = input.get("Listening-Configs").ok_or_else(malformed)?;
-    // Some clients encode it twice. Decoding twice is safe: names contain no character that would
-    // change.
+    // Some clients encode the parameter twice. Decoding again is safe, because names contain no
+    // character that would change.
     let text = form::decode(text.as_bytes()).map_err(|_| malformed())?;
     let mut watched = parse_items(&text, &api.info.config)?;
     drop(text);
@@ -94,13 +94,13 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         None => short_poll_response(&changed, input),
     };
     Ok(match api.info.readiness.get() {
-        // A client that polls again should connect to another server.
+        // This node is stopping, so make the client send its next poll to another server.
         State::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
         _ => reply,
     })
 }
 
-/// The timeout that the client of a long poll sends, milliseconds; `None` for a short poll.
+/// The client's long poll timeout in milliseconds; `None` for a short poll.
 fn requested_timeout(input: &Input<'_>) -> Result<Option<i64>, CallError> {
     let Some(text) = input.header("long-pulling-timeout")? else { return Ok(None) };
     let timeout = text.trim().parse::<i64>();

@@ -40,8 +40,8 @@ pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(with_content_headers(reply, &lookup, variant))
 }
 
-/// The data of the gRPC response, in an envelope. A missing config has HTTP status 200 and an error
-/// code.
+/// Returns the fields of the gRPC query response in an envelope. A missing config has HTTP status
+/// 200 and an error code.
 pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     let lookup = find(api, input)?;
     let Some(variant) = lookup.variant() else {
@@ -93,7 +93,7 @@ fn find(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError>
 
 fn not_found(lookup: &ReadResult, input: &Input<'_>) -> Reply {
     let mut reply = match input.version {
-        // With a line break, as sent by Nacos.
+        // Nacos ends this message with a line break.
         Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{NOT_FOUND_MESSAGE}\n")),
         Version::V2 | Version::V3 => response::failure(
             StatusCode::NOT_FOUND,

@@ -77,7 +77,7 @@ pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
         "createTime": variant.created_ms,
         "modifyTime": variant.modified_ms,
     });
-    // Not in Nacos: tools must not modify such a config.
+    // `projection` is a nacre extension that tells tools not to modify the config.
     if !ConfigClass::new(name.group, name.data_id, details.tags).is_user() {
         json["projection"] = true.into();
     }
@@ -94,7 +94,8 @@ pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
         "createUser": details.source_user,
         "createIp": details.source_ip,
         "configTags": details.tags,
-        // Not in Nacos: a client that republishes must send them back.
+        // These fields are nacre extensions, so that a client can preserve them when it
+        // republishes.
         "use": details.usage,
         "effect": details.effect,
         "schema": details.schema,
@@ -145,7 +146,7 @@ pub fn history_row(input: &Input<'_>, history: &HistoryRow) -> Value {
     with_comment(row, history)
 }
 
-/// Nacos has no comments, so the field is absent unless there is one.
+/// Adds the `comment` field, a nacre extension, only if the row has a comment.
 fn with_comment(mut json: Value, row: &HistoryRow) -> Value {
     if !row.comment.is_empty() {
         json["comment"] = (*row.comment).into();
@@ -281,7 +282,7 @@ pub fn change(
         "lastModifiedTime": iso_date(row.at_ms),
     });
     if input.version == Version::V3 {
-        // Not in Nacos: a rollback needs the complete state.
+        // These fields are nacre extensions, because a rollback needs the complete state.
         change["originalAppName"] = before.map(|state| &*state.app).into();
         change["updatedAppName"] = after.map(|state| &*state.app).into();
         change["originalIsCiphertext"] = before.map(|state| state.is_ciphertext).into();

@@ -1,7 +1,7 @@
 //! Previews a publish (`/v3/console/nacre/review`): the current version, syntax problems, the diff,
 //! and a three-way merge if another user has published meanwhile.
 //!
-//! Runs on the core's helper thread and counts as a search.
+//! A review runs on the core's helper thread and takes a search permit.
 
 mod changes;
 
@@ -24,11 +24,11 @@ use std::collections::HashSet;
 /// Maximum size of reviewed content.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
-/// History versions that are searched for the merge base.
+/// Maximum history versions searched for the merge base.
 const VERSIONS_MAX: usize = 500;
 
-/// Distinct formal versions that are read for the promotion of a gray release, and their bytes.
-/// Beyond either, every change of the release is a conflict.
+/// Limits on the count and total size of the distinct formal versions read when promoting a gray
+/// release. Beyond either limit, every change in the release is a conflict.
 const REPLACED_MAX: usize = 32;
 const REPLACED_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
@@ -50,12 +50,13 @@ struct ReviewInput {
     draft: String,
     /// The other side of the diff: the published content, unless the request supplies one.
     before: String,
-    /// Set only if another version has been published since the draft was started.
+    /// The merge base. Set only if another version has been published since the draft was started.
     base: Option<MergeBase>,
 }
 
-/// Handles a review. `before` is compared with `content` in place of the published text. The base
-/// of the merge is the version `baseMd5`, or the one at the start of the gray release `grayName`.
+/// Handles a review. If `before` is given, `content` is compared with it instead of the published
+/// text. The merge base is the version `baseMd5`, or the version at the start of the gray release
+/// `grayName`.
 pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
@@ -106,8 +107,8 @@ fn check_size<'a>(text: &'a str, name: &str) -> Result<&'a str, CallError> {
     Err(CallError::invalid(message))
 }
 
-/// `changes` and `merge` are null if the published text is too long for them. The deadline can
-/// fail a review, but never changes its result.
+/// Computes the problems, diff and merge. `changes` and `merge` are null if the published text is
+/// too long. The deadline can fail a review, but never changes its result.
 fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
     let ReviewInput { config_type, draft, before, base } = input;
     let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.reason });
@@ -150,8 +151,8 @@ fn current_json(entry: &Entry) -> Value {
     })
 }
 
-/// The formal content when a gray release began. `None` if the history does not reach back that
-/// far, or if the release no longer has this content.
+/// The merge base of a gray release: the formal content when it began. `None` if the history does
+/// not reach back that far, or if the release's content is no longer `content`.
 async fn base_of_release(
     api: &Api,
     input: &Input<'_>,
@@ -169,7 +170,7 @@ async fn base_of_release(
         row.operation == Operation::Insert && row.gray.as_ref().is_some_and(|it| *it.name == *name)
     };
     let Some(start) = rows.iter().position(is_start) else { return Ok(None) };
-    // Each later change of the formal config has stored what it replaced.
+    // Each later history row of the formal config holds the content that it replaced.
     let mut changes = rows[..start].iter().rev().filter(|row| row.gray.is_none());
     let text = match changes.next() {
         None => Some(plaintext(entry)),
@@ -181,7 +182,7 @@ async fn base_of_release(
     let changes =
         changes.filter(|row| row.operation != Operation::Insert && seen.insert(row.md5.0));
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
-    // An empty version makes every line count as changed.
+    // If the versions are unavailable, an empty one makes every line count as changed.
     let replaced = contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
     Ok(Some(MergeBase { text, replaced }))
 }

@@ -11,7 +11,7 @@ use crate::http_api::route::Version;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 
-/// Bytes of a long poll's body: 10,000 config names of typical length, form-encoded.
+/// Size limit of a long poll's body. Fits 10,000 form-encoded config names of typical length.
 const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 const CONFIG: &str = "dataId! 12/group! 3/groupName! 1/tenant 23/namespaceId";
@@ -247,7 +247,7 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::Read)
         .takes(&[CONFIG, "&content! &before type baseMd5"])
         .route(Post, "/v3/console/nacre/review", READ_CONSOLE),
-    // Searches whichever modules are enabled.
+    // This route belongs to no module; it searches those that are enabled.
     handler!(find::find)
         .authenticated()
         .exceeds_target()
@@ -298,7 +298,7 @@ fn is_exact(input: &Input<'_>) -> bool {
     input.get("search") == Some("accurate")
 }
 
-/// Nacos reloads its cache from the database. Here there is no separate cache.
+/// A no-op: Nacos reloads its cache from the database, but nacre has no separate cache.
 fn reload_cache(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V1 => reply::text(StatusCode::OK, "200"),

@@ -34,10 +34,10 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Names checked in one step if every name has to be checked: some tenths of a millisecond.
+/// Names checked per step of a full name scan, which takes some tenths of a millisecond.
 const STEP_NAMES: usize = 8_192;
 
-/// Groups searched in one step with the sorted index: also some tenths of a millisecond.
+/// Groups searched per step in the sorted index, which takes some tenths of a millisecond.
 const STEP_GROUPS: usize = 64;
 
 /// Up to this many results of a search by name are sorted by row id, as in Nacos. More are sorted
@@ -50,7 +50,8 @@ const STEP_PAUSE: Duration = Duration::from_micros(100);
 /// Maximum configs of one page, as in Nacos.
 const PAGE_SIZE_MAX: i64 = 500;
 
-/// Content bytes on one page; a larger page is rejected with the advice to request a smaller one.
+/// Maximum content bytes per page. A larger page is rejected with the advice to request a smaller
+/// one.
 const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 const IDS_MAX: usize = 1_000;
@@ -176,7 +177,8 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
         let (name, formal) = render::formal(&entry)?;
         Some(match with_content {
             true => render::info(name, &tenant, formal, true),
-            // Not in Nacos: the console marks configs that have gray releases.
+            // `grayCount` is a nacre extension, with which the console marks configs that have gray
+            // releases.
             false if is_console => render::merge_fields(
                 render::basic(name, formal),
                 json!({ "grayCount": entry.grays.len() }),
@@ -280,12 +282,14 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError
     if api.is_allowed(input, Action::Read, &all) {
         return Ok(filter.ignoring_case());
     }
-    // The request was authorized by these names, and permissions are case-sensitive.
+    // Keep the name patterns case-sensitive, because the request was authorized for exactly these
+    // names.
     let (data_id, group) = (filter.data_id.clone(), filter.group.clone());
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// The filter of an export: like that of a list, or the given ids if there are any.
+/// The filter of an export: the list filter without its content pattern, or the given IDs if there
+/// are any.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
     let mut filter = filter(api, input, false)?;
     filter.content = Pattern::default();
@@ -296,7 +300,8 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
     let Filter { namespace, data_id, group, hidden, .. } = filter;
     let all =
         Resource::Item { namespace: &namespace, group: "", kind: ResourceKind::Config, name: "" };
-    // The request was authorized by these names.
+    // Keep the name patterns unless the caller may read the whole namespace, because authorization
+    // covered only these names.
     let (data_id, group) = match api.is_allowed(input, Action::Read, &all) {
         true => Default::default(),
         false => (data_id, group),

@@ -44,10 +44,10 @@ const SECONDS_MAX: u16 = 600;
 /// Maximum configs of one clone request.
 const CLONED_MAX: usize = 1_000;
 
-/// What to do with configs that already exist.
+/// How an import or clone handles configs that already exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Policy {
-    /// Stop at the first one.
+    /// Stop at the first existing config.
     Abort,
     Skip,
     Overwrite,
@@ -115,7 +115,7 @@ async fn write_chunk(
 
 /// An archive that is generated while it is sent.
 struct ExportStream {
-    /// Generated but not sent yet.
+    /// Chunks that are generated but not yet sent.
     ready: VecDeque<Vec<u8>>,
     rest: ArchiveWriter<Items>,
     tenant: Tenant,
@@ -269,7 +269,7 @@ struct CloneItem {
     data_id: Option<String>,
     #[serde(alias = "targetGroupName")]
     group: Option<String>,
-    /// Not in Nacos: the MD5s that the source and the target must still have.
+    /// nacre extensions: the MD5s that the source and the target must still have.
     #[serde(rename = "sourceMd5")]
     source_md5: Option<String>,
     #[serde(rename = "casMd5")]
@@ -279,9 +279,9 @@ struct CloneItem {
 /// How one config of an import or clone is published.
 #[derive(Default)]
 struct PublishOptions {
-    /// The data key of ciphertext.
+    /// The data key, if the content is ciphertext.
     data_key: Option<String>,
-    /// The MD5 that the target must have; that of empty content if it must not exist.
+    /// The MD5 that the target must have. The MD5 of empty content means that it must not exist.
     cas_md5: Option<String>,
 }
 
@@ -418,7 +418,8 @@ async fn publish_all(
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
     for ((item, mut options), _) in items.zip(names.by_ref()) {
-        // Skipping awaits nothing, and copying the content may take milliseconds.
+        // Yield explicitly: a skipped config awaits nothing, but copying its content may take
+        // milliseconds.
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
         let is_present =
@@ -434,11 +435,12 @@ async fn publish_all(
             continue;
         }
         if policy != Policy::Overwrite {
-            // Another writer may create the config before this publish is applied.
+            // Use a CAS, because another writer may create the config before this publish is
+            // applied.
             options.cas_md5 = Some(String::from_utf8_lossy(&Md5::digest("").hex()).into_owned());
         }
         if !is_present && options.cas_md5.as_ref().is_some_and(|md5| !Md5::digest("").eq_hex(md5)) {
-            // A compare-and-swap accepts any MD5 for a config that does not exist.
+            // Fail here, because a CAS accepts any MD5 for a config that does not exist.
             named["reason"] = "the target was deleted after its MD5 was read".into();
         } else if !is_present || policy != Policy::Abort {
             match publish_item(api, input, target, item, options).await {
@@ -471,8 +473,8 @@ fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
         .then(|| formal.details().encrypted_data_key.to_owned())
 }
 
-/// The data key to keep when `content`, which has none, replaces a config. Archives have no keys,
-/// so other ciphertext would be unreadable.
+/// The existing data key to keep when `content` replaces a config. Archives contain no keys, so
+/// replacing client-encrypted content with different content is an error.
 fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
     let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
@@ -517,7 +519,8 @@ async fn publish_item(
     commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
-/// Why nothing was imported or cloned. The HTTP status is 200, with an error code in the body.
+/// The reason that nothing was imported or cloned. The HTTP status is 200, with an error code in
+/// the body.
 #[derive(Debug, Clone, Copy)]
 enum TransferError {
     NoNamespace,

@@ -58,8 +58,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
 }
 
-/// Names the comment as the reason if the cluster version is too low for it. A retry cannot
-/// succeed, so the status is not 503.
+/// Rewrites the rejection if the cluster version is too low for a comment. The status is not 503,
+/// because a retry cannot succeed.
 pub fn explain_comment(input: &Input<'_>, rejection: CallError) -> CallError {
     let is_too_old = rejection.cause == Some(Unavailable::Write(CommitError::ClusterVersion));
     if input.get("comment").is_none() || !is_too_old {
@@ -89,8 +89,8 @@ fn content(input: &Input<'_>) -> Result<String, HandlerError> {
     Ok(required(input, "content", input.get("content"))?.to_owned())
 }
 
-/// Changes description and tags: publishes the current content again with them, with a CAS on its
-/// MD5. Fields that are not given stay.
+/// Updates the description and tags by republishing the current content with a CAS on its MD5.
+/// Omitted fields are unchanged.
 pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?;
     validate::read::check_ready(&api.tables)?;
@@ -136,7 +136,7 @@ fn addition(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
             pairs.push((Text::from(member), owned(value)));
         }
     }
-    // A typed list may have full-width commas, which `Input::header` rejects.
+    // A manually entered list may contain full-width commas, which `Input::header` rejects.
     let addresses = input.headers.get("betaips").map(|it| String::from_utf8_lossy(it.as_bytes()));
     if let Some(addresses) = addresses.as_deref().filter(|it| !it.trim().is_empty()) {
         pairs.push((Text::from("betaIps"), owned(addresses)));

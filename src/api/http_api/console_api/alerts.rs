@@ -1,12 +1,13 @@
-//! Why this node rejects writes, and its alerts: `/v3/console/nacre/alerts`. Reads only local
-//! state, so that it responds during an outage.
+//! This node's alerts and its reasons for rejecting writes: `/v3/console/nacre/alerts`. Reads only
+//! local state, so that it works during an outage.
 
 use super::Api;
 use crate::http_api::input::Input;
 use nacre_node::telemetry::counter::Gauge;
 use serde_json::{Value, json};
 
-/// Every user sees the causes. Alerts contain addresses and paths, so only administrators do.
+/// Reports why writes are rejected to every user. Only administrators see the alerts, which contain
+/// addresses and paths.
 pub fn current(api: &Api, input: &Input<'_>) -> Value {
     let info = &api.info;
     let (alerts, health) = (info.members.alerts(), info.members.health());

@@ -17,7 +17,7 @@ const HOLD_SECONDS: u16 = 25;
 /// Additional seconds for sending the response.
 const GRACE_SECONDS: u16 = 5;
 
-/// The revision of a service, once it is higher than `since`; the same one if nothing has changed.
+/// Waits until a service's revision exceeds `since`, and returns it. Returns `since` on timeout.
 pub async fn wait_for_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let invalid = |_| {
         CallError::invalid("invalid cursor 'since': expected the value from a previous response")

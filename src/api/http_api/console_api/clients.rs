@@ -24,8 +24,8 @@ use std::collections::BTreeMap;
 /// Maximum clients of one page.
 const PAGE_SIZE_MAX: i64 = 100;
 
-/// Queries per request; each visits at most 2,048 connections. The response has a cursor to
-/// continue from.
+/// Maximum core queries per request; each visits at most 2,048 connections. The response has a
+/// cursor to continue from.
 const QUERIES_MAX: usize = 64;
 
 /// Parses a page cursor: a node, and a core and connection slot on it.
@@ -147,7 +147,8 @@ fn client_json(row: &ClientRow) -> Value {
     })
 }
 
-/// What a client publishes, subscribes to and listens to, filtered by the user's read permissions.
+/// A client's publications, subscriptions and config listeners, filtered by the user's read
+/// permissions.
 pub async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
@@ -188,7 +189,7 @@ pub async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 /// One client, if it is connected to this node; else `null`.
 pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
     if find::parse_id(id).is_some() {
-        // Scans all clients without a connection, which costs as much as a search.
+        // Take a search permit, because this scans all connectionless clients.
         let _walking = api.searches.acquire()?;
         return match find::client(api, id, Version::V3).await {
             Ok(data) => by_address(id, &data).await,
@@ -242,7 +243,7 @@ fn instance(row: &PublisherRow) -> Value {
     })
 }
 
-/// A client without a connection.
+/// The details of a connectionless client, which is identified by its address.
 async fn by_address(id: &str, data: &ClientData) -> Result<Value, CallError> {
     let to_json = |row: &AddressRow, instance: Option<&str>| {
         let service = &row.service;
@@ -359,7 +360,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cursor_has_a_node_and_a_connection() {
+    fn cursor_parses_into_node_core_and_slot() {
         assert_eq!(parse_cursor("1.42.10.0.0.1:8848"), Some(("10.0.0.1:8848", (1, 42))));
         assert_eq!(parse_cursor("0.0."), Some(("", (0, 0))));
         for wrong in ["", "1", "1.2", "x.2.a", "1.-2.a", "70000.1.a"] {

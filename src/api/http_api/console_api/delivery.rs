@@ -1,4 +1,4 @@
-//! Which clients, on all nodes, have the latest state of a config or service.
+//! Reports which clients, on all nodes, have the latest state of a config or service.
 
 use super::nodes::{NodeQuery, ResourceName, query_all};
 use super::{Api, CallError, polls, response, rows, unexpected_reply};
@@ -17,8 +17,8 @@ pub enum WatchKind {
     Service,
 }
 
-/// The clients of all nodes; `name` is namespace, group and name. `with_polls` adds the outdated
-/// long-polling clients of a config.
+/// Collects the delivery status from all nodes. `name` is namespace, group and name. `with_polls`
+/// adds the outdated long-polling clients of a config.
 pub async fn cluster_delivery(
     api: &Api,
     kind: WatchKind,
@@ -54,7 +54,7 @@ pub async fn cluster_delivery(
     Ok(response::result(all.to_string().as_bytes()))
 }
 
-/// The clients of this node.
+/// The delivery status of this node's clients.
 pub async fn local_delivery(
     api: &Api,
     kind: WatchKind,

@@ -1,6 +1,6 @@
-//! Why instances are healthy or not: `/v3/console/nacre/health`, one page of a service's instances
-//! in the order of `/v3/console/ns/instance/list`. With `withInstances=true`, the page is that of
-//! [`listing`], and each row also has the fields of its instance.
+//! Health details for one page of a service's instances, in the order of
+//! `/v3/console/ns/instance/list`: `/v3/console/nacre/health`. With `withInstances=true`, the page
+//! comes from [`listing`], and each row also has the fields of its instance.
 
 mod listing;
 
@@ -56,7 +56,8 @@ pub async fn health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallErro
     Ok(json!({ "totalCount": count, "rows": rows, "silent": unreachable, "counts": counts }))
 }
 
-/// One row for each instance. Only one node knows the reason; the others have none.
+/// Merges the nodes' replies into one row per instance. Only one node has the health details of
+/// each instance.
 fn merge_replies(
     addresses: &[InstanceKey],
     hosts: &[Value],
@@ -166,7 +167,7 @@ fn row(
     })
 }
 
-/// Why a check failed; `None` if it passed or was inconclusive.
+/// The reason that a check failed; `None` if it passed or was inconclusive.
 fn failure(outcome: ProbeOutcome) -> Option<&'static str> {
     match outcome {
         ProbeOutcome::Passed | ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => None,

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 const PAGE_SIZE_DEFAULT: i64 = 100;
 const PAGE_SIZE_MAX: i64 = 500;
 
-/// Waiters listed for each lock; all are counted.
+/// Maximum waiters listed per lock. The count includes all waiters.
 const WAITERS_MAX: usize = 20;
 
 /// One page of the locks that the caller may read.

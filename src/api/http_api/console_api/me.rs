@@ -10,14 +10,15 @@ use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 
-/// Administrators may query other users.
+/// Describes the caller or, for administrators, the user in `username`.
 pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let caller = input.claims.as_ref().map(|claims| &claims.user);
     let caller_name = caller.map(|caller| &*caller.name);
     let other = input.get("username").map(str::trim).filter(|other| Some(*other) != caller_name);
     let identities = api.authenticator.identities().load_full();
     if let Some(other) = other {
-        // If authentication is disabled, only loopback clients may, as for the user lists.
+        // If authentication is disabled, only loopback clients may query other users, as with the
+        // user lists.
         let is_allowed =
             caller.map_or(input.is_local(), |caller| api.authenticator.is_administrator(caller));
         if !is_allowed {
@@ -60,7 +61,8 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     }))
 }
 
-/// `None`: nothing in this namespace may be read or written.
+/// Summarizes the permissions in a namespace. Returns `None` if nothing in it may be read or
+/// written.
 fn namespace_access(granted: Option<&UserPermissions>, namespace: &str) -> Option<Value> {
     let Some(granted) = granted else {
         return Some(json!({ "services": "rw", "configs": "rw", "ai": "rw", "some": [] }));

@@ -25,7 +25,7 @@ pub type InstanceKey = (String, i32, String);
 /// A query to one node. Nodes of other versions may not support all variants.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum NodeQuery {
-    /// Why these instances of a service are healthy or not.
+    /// The health details of these instances of a service.
     Health {
         service: ResourceName,
         places: Vec<InstanceKey>,
@@ -39,16 +39,16 @@ pub enum NodeQuery {
         from: (u16, u32),
         rows: usize,
     },
-    /// Everything about one client.
+    /// The details of one client.
     Client {
         id: String,
     },
-    /// Which clients have the latest state of a config or service.
+    /// The delivery status of a config or service: which clients have its latest state.
     Delivery {
         of: WatchKind,
         name: ResourceName,
     },
-    /// The counts of the long polls since each recent change of a config.
+    /// Long poll counts for each recent change of a config.
     PollReceipts(ResourceName),
     /// Services that need attention.
     Troubles,
@@ -62,8 +62,8 @@ pub enum NodeQuery {
     Listeners(ListenerQuery),
     Rules,
     Plugins,
-    /// A write: the node applies and persists this rule. Without a point it is the connection rule;
-    /// blank text removes the rule.
+    /// Applies and persists a rule on the node. Without `point`, it is the connection rule. Blank
+    /// text removes the rule.
     PutRule {
         point: Option<String>,
         text: String,
@@ -133,7 +133,7 @@ fn send_query<'a>(
         return None;
     }
     let query = serde_json::to_vec(query).ok()?.into();
-    // Any core can forward it to the peer links.
+    // Core 0 is arbitrary: any core can forward the query to the peer links.
     let request = Box::new(Request::Query { to: member.node, query });
     Some(api.call_shard(Call::Distro { core: Core(0), request }))
 }

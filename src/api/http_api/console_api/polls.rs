@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Addresses listed; all clients are counted.
+/// Maximum addresses listed. The count includes all clients.
 const ADDRESSES_MAX: usize = 100;
 
-/// Receipts in one node's response, some 130 bytes each. Those of the oldest changes are omitted,
-/// as if they had expired.
+/// Maximum receipts in one node's response, at about 130 bytes each. Receipts of the oldest changes
+/// are omitted, as if they had expired.
 const RECEIPTS_MAX: usize = 65_536;
 
 /// The form of a [`PollReceipt`] that is sent between nodes.
@@ -75,7 +75,7 @@ pub async fn outdated(
     Ok(json!({ "count": count, "addresses": addresses, "current": current }))
 }
 
-/// The number of outdated clients by address. A client that returns with one version settles a
+/// Counts the outdated clients by address. A poll that returns with a version confirms a
 /// notification of that or an earlier version, never of a later one.
 fn count_outdated(receipts: &[Receipt]) -> BTreeMap<&str, u32> {
     let mut clients = BTreeMap::<_, BTreeMap<u64, Receipt>>::new();
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn returning_poll_confirms_only_its_own_or_an_earlier_version() {
-        // Version, notified, returned, and whether a poll was outdated; each on some core.
+        // Each tuple is one core's receipt: (version, notified, returned, has_outdated_poll).
         for (counts, expected) in [
             (&[(1, 1, 0, false), (1, 0, 1, false)][..], None),
             (&[(1, 2, 0, false), (1, 0, 1, false)], Some(1)),

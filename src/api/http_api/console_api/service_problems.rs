@@ -19,19 +19,19 @@ use std::sync::Arc;
 /// How long a scan is cached, microseconds.
 const CACHE_US: u64 = 5_000_000;
 
-/// Services that a node reports to another one, per namespace and in total; the worst ones.
+/// Maximum services reported to another node, per namespace and in total. The most severe are kept.
 const REPORTED_PER_NAMESPACE_MAX: usize = 1_000;
 const REPORTED_MAX: usize = 5_000;
 
-/// Services in the response for one namespace; all are counted.
+/// Maximum services listed for one namespace. The count includes all services.
 const ROWS_MAX: usize = 100;
 
 /// The latest scans, for all cores.
 #[derive(Debug, Default)]
 pub struct ProblemCache {
-    /// With the subscribers of this node.
+    /// The scan that counts only this node's subscribers.
     local: ArcSwapOption<Cached>,
-    /// With the subscribers of all nodes.
+    /// The scan that counts the subscribers of all nodes.
     all: ArcSwapOption<Cached>,
 }
 
@@ -49,7 +49,8 @@ struct Scan {
     is_truncated: bool,
 }
 
-/// The cached scan, or a new one. While that runs, other requests get the old one.
+/// Returns the cached scan, or runs a new one if it has expired. Meanwhile, other requests get the
+/// expired one.
 async fn cached(
     api: &Api,
     cache: &ArcSwapOption<Cached>,
@@ -74,15 +75,15 @@ async fn cached(
 /// A service's health problem, ordered from most to least severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ProblemKind {
-    /// It has no healthy instance.
+    /// The service has no healthy instance.
     Down,
     /// All instances are disabled, so clients get an empty list.
     Disabled,
-    /// Too few are healthy, so clients are given all of them.
+    /// Too few instances are healthy, so clients receive all of them.
     Protected,
     /// Some instances are unhealthy.
     Degraded,
-    /// It has subscribers, but was never registered.
+    /// The service has subscribers, but was never registered.
     Missing,
 }
 
@@ -110,7 +111,7 @@ impl ProblemKind {
     }
 }
 
-/// Ordered by urgency.
+/// A service with a health problem. Sorts by urgency.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Problem {
     kind: ProblemKind,
@@ -150,8 +151,8 @@ impl Problem {
     }
 }
 
-/// The report to another node. All nodes have the same instances, so only services with subscribers
-/// here add anything.
+/// Builds the report for another node. Includes only services with local subscribers, because all
+/// nodes have the same instances.
 pub async fn local_report(api: &Api) -> Result<Value, CallError> {
     let scan = cached(api, &api.info.problems.local, scan_node(api)).await?;
     let (mut namespaces, mut count) = (BTreeMap::new(), 0);
@@ -213,7 +214,7 @@ async fn scan_node(api: &Api) -> Result<Scan, CallError> {
     Ok(Scan { problems, ..Scan::default() })
 }
 
-/// Adds the subscribers of the other nodes.
+/// Combines the local scan with the subscriber counts of the other nodes.
 async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
     let responses = nodes::query_others(api, &NodeQuery::Troubles).await;
     let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);

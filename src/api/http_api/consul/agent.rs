@@ -45,7 +45,8 @@ pub fn is_consul_path(path: &str) -> bool {
     SECTIONS.split(' ').any(|name| Some(name) == section)
 }
 
-/// Not 404, which Consul's clients take for a missing key or service.
+/// Responds with 501 to an unsupported call. Consul's clients would mistake 404 for a missing key
+/// or service.
 pub fn unsupported() -> Reply {
     let paths: Vec<&str> = super::routes().map(|route| route.path).collect();
     let text = format!("this call of the Consul API is not supported; use {}", paths.join(", "));

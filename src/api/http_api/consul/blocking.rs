@@ -1,7 +1,7 @@
 //! Blocking queries: the `index` and `wait` parameters, their limits, and the response.
 //!
-//! `X-Consul-Index` is a digest of the response, not a counter. So it means the same on every node
-//! and after a restart, and a query blocks exactly while its response would be unchanged.
+//! `X-Consul-Index` is a digest of the response, not a counter. It is therefore the same on every
+//! node and after a restart, and a query blocks exactly while its response would be unchanged.
 
 use super::document::{CHUNK_BYTES, Document};
 use super::instance;
@@ -23,15 +23,15 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Services that the blocking queries of one core wait for. Each takes one of the core's shard
-/// calls, of which at least half remain for other requests.
+/// Maximum services watched by the blocking queries of one core. Each uses one of the core's shard
+/// calls; at least half of those remain for other requests.
 const WATCHES_MAX: usize = 8_192;
 
 /// Consul's default and maximum of `wait`.
 const WAIT_DEFAULT_MS: u64 = 300_000;
 const WAIT_MAX_MS: u64 = 600_000;
 
-/// Time for the response after the wait.
+/// Extra time for sending the response after the wait.
 const RESPONSE_SECONDS: u16 = 30;
 
 /// The fixed cost of a response, besides its bytes; see [`TURN_BUDGET`].
@@ -49,7 +49,7 @@ pub struct WaitParams {
 }
 
 impl WaitParams {
-    /// Also fails if this node's instance lists are incomplete.
+    /// Parses `index` and `wait`. Also fails if this node's instance lists are incomplete.
     pub fn from_request(request: &Request<'_>) -> Result<Self, CallError> {
         let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
         let index =
@@ -65,7 +65,7 @@ impl WaitParams {
         Ok(Self { index, duration_ms })
     }
 
-    /// `services`: the services for which the user must keep read permission.
+    /// Starts a blocking query. The user must keep read permission for `services` while it waits.
     pub fn begin<'a>(
         &self,
         request: &'a Request<'a>,
@@ -76,7 +76,7 @@ impl WaitParams {
             request.api.count_list_limit();
             return Err(CallError::busy("too many services are watched by blocking queries"));
         }
-        // A blocked query keeps its documents.
+        // Check the memory budget, because a blocked query holds on to its documents.
         if !heap::admit(0) {
             return Err(CallError::busy(heap::RESPONSE_REJECTED));
         }
@@ -175,7 +175,7 @@ pub async fn respond(
     let headers = reply.headers_mut();
     headers.insert(header::CONTENT_LENGTH, bytes.into());
     headers.insert(HeaderName::from_static("x-consul-index"), index.into());
-    // Consul's client fails without it.
+    // Consul's client fails without `X-Consul-LastContact`.
     let reply = reply::with_header(reply, HeaderName::from_static("x-consul-lastcontact"), "0");
     let has_leader = request.api.info.members.health().is_none_or(|health| health.has_quorum);
     let has_leader = if has_leader { "true" } else { "false" };
@@ -187,7 +187,8 @@ pub async fn respond(
     })
 }
 
-/// Keeps `documents` until they are sent, because they account for the memory of the chunks.
+/// Streams the chunks. Holds `documents` until the end, because they account for the chunks'
+/// memory.
 fn streamed(chunks: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
     let state = (chunks.into_iter(), 0, documents);
     let chunks = stream::unfold(state, |(mut chunks, mut unpaced, documents)| async move {

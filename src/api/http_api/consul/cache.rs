@@ -50,7 +50,7 @@ pub enum Freshness {
 #[derive(Clone)]
 pub struct Cached {
     pub document: Rc<Document>,
-    /// It includes all changes up to this one.
+    /// The document includes all changes up to this revision.
     pub revision: u64,
     usable_until: Instant,
 }
@@ -60,7 +60,7 @@ struct Entry {
     latest: RefCell<Option<Result<Cached, CallError>>>,
     /// The highest revision that a request has seen.
     needed_revision: Cell<u64>,
-    /// `Some` during a build: the requests that wait for it.
+    /// The requests that wait for the current build; `None` if no build is running.
     waiters: RefCell<Option<Vec<Waker>>>,
     /// The largest size that has been counted toward the cache's growth.
     bytes: Cell<usize>,
@@ -114,7 +114,8 @@ async fn expire() {
     }
 }
 
-/// Ends a build, also if its client has disconnected. A waiting request then takes over.
+/// Wakes the waiters when a build ends or is cancelled by a disconnect. After a cancellation, one
+/// of them takes over.
 struct BuildGuard<'a>(&'a Entry);
 
 impl Drop for BuildGuard<'_> {
@@ -176,12 +177,12 @@ mod tests {
         Key::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
     }
 
-    /// Requests these revisions concurrently. Returns the builds and the failed requests.
+    /// Requests these revisions concurrently. Returns the number of builds and of failed requests.
     async fn burst(revisions: impl Iterator<Item = u64>, fails: bool) -> (usize, usize) {
         let (builds, key) = (Cell::new(0), key("n"));
         let build = async || {
             builds.set(builds.get() + 1);
-            // Longer than it takes to start all requests.
+            // Keep building until all requests have started.
             for _ in 0..10 {
                 yield_now().await;
             }

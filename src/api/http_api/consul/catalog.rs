@@ -61,12 +61,12 @@ struct Query<'a> {
     lists_checks: bool,
 }
 
-/// What a response depends on: the revision of the namespace and the epoch of the permissions.
+/// The inputs of a response: the namespace's revision and the permission epoch.
 type State = (u64, u64);
 
 impl Query<'_> {
-    /// The policy service decides on the whole namespace. If it denies or is down, an empty list
-    /// would make clients drop their routes and targets.
+    /// Checks the whole namespace with the policy service. A denial or outage is an error, because
+    /// an empty list would make clients drop their routes and targets.
     async fn check_policy(&self) -> Result<(), CallError> {
         let Request { api, claims, source, .. } = self.request;
         let from = (*source, Protocol::Http);
@@ -126,7 +126,7 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
     listing.rows.finish().await
 }
 
-/// The rows of a namespace, while it is read.
+/// Collects the rows of a namespace during a scan.
 #[derive(Default)]
 struct Listing {
     /// `None` if the user may read everything.
@@ -144,7 +144,8 @@ impl Listing {
     async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), CallError> {
         let may_read =
             |granted: &UserPermissions| granted.decide(Action::Read, &for_service(&service));
-        // Traefik gives up on all services if the query for one of them is rejected.
+        // Omit services that cannot be queried: Traefik gives up on all services if one query is
+        // rejected.
         if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
             || !instance::can_be_queried(&service)
         {

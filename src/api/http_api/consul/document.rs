@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// The size at which a chunk of a document ends.
 pub const CHUNK_BYTES: usize = 128 << 10;
 
-/// The size of a document: some 200,000 checks, or a million names.
+/// Maximum size of a document: about 200,000 checks, or a million names.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
 /// Memory of a row in [`Rows`], besides its text.
@@ -22,7 +22,7 @@ const ROW_OVERHEAD_BYTES: usize = 32;
 pub struct Document {
     pub chunks: Vec<Bytes>,
     pub bytes: usize,
-    /// The same on every node; 0 if there are no rows.
+    /// A digest of the rows that is the same on every node; 0 if there are no rows.
     pub digest: u64,
     _memory: UnsentBytes,
 }

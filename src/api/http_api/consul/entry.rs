@@ -16,7 +16,7 @@ const PLAIN_TAGS_KEY: &str = "tags";
 
 type Metadata = BTreeMap<String, String>;
 
-/// What a response lists for each instance.
+/// The type of a response's entries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Format {
     /// Consul's `ServiceEntry`.
@@ -27,22 +27,23 @@ pub enum Format {
     Check,
 }
 
-/// Dapr picks an entry at random, and fails if that has no sidecar.
+/// Whether listed instances must have a Dapr sidecar. Dapr picks an entry at random, and fails if
+/// it has none.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sidecars {
     Optional,
-    /// Required if the service has one.
+    /// Required if any instance of the service has a sidecar.
     Preferred,
     Required,
 }
 
-/// Which instances of a service a query lists, and how.
+/// The instance filter and output format of a query.
 #[derive(PartialEq, Eq, Hash)]
 pub struct Selection {
     pub format: Format,
     pub sidecars: Sidecars,
     pub passing_only: bool,
-    /// An instance must have all of them.
+    /// The tags that an instance must all have.
     pub tags: BTreeSet<String>,
 }
 
@@ -71,14 +72,14 @@ pub struct Instance {
     metadata: Metadata,
 }
 
-/// As in Java, a weight that is not finite is a string.
+/// Deserializes a weight. As in Java, a non-finite weight is encoded as a string.
 fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let value = serde_json::Value::deserialize(deserializer)?;
     Ok(value.as_f64().or_else(|| value.as_str()?.parse().ok()).unwrap_or(0.0))
 }
 
 impl Instance {
-    /// `json` is an enabled host of a view.
+    /// Parses an enabled host of a view.
     pub fn from_json(json: &[u8]) -> Result<Option<Self>, CallError> {
         serde_json::from_slice(json).map(Self::listed).map_err(|_| unexpected_reply())
     }
@@ -101,7 +102,8 @@ impl Instance {
         self.metadata.contains_key(ID_KEY) || self.metadata.contains_key(DAPR_PORT)
     }
 
-    /// The tags of its Consul registration, or else its metadata as tags: Traefik reads only tags.
+    /// The tags of the instance's Consul registration, or else its metadata as tags, because
+    /// Traefik reads only tags.
     pub fn tags(&self) -> Vec<String> {
         if self.metadata.contains_key(ID_KEY) {
             let tags = self.metadata.get(TAGS_KEY);
@@ -175,7 +177,7 @@ pub fn write(out: &mut Vec<u8>, value: &impl Serialize) {
     serde_json::to_writer(out, value).expect("all keys are strings");
 }
 
-/// Comes first in both kinds of entries, so that they sort alike.
+/// The first member of both health and catalog entries, so that they sort in the same order.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node<'a> {

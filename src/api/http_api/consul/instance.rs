@@ -35,7 +35,8 @@ pub fn truncate_digest(sha256: &[u8]) -> u64 {
     sha256[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
-/// Identifies a user in metadata, which every reader of the service sees.
+/// An opaque ID for a user. The name is hashed, because every reader of the service sees the
+/// metadata.
 pub fn owner(user: &str) -> String {
     format!("{:012x}", digest(user.as_bytes()))
 }

@@ -11,14 +11,14 @@ use std::task::{Poll, Waker};
 /// The work of one turn, about half a millisecond. The unit is the time to send one byte.
 pub const TURN_BUDGET: usize = 512 << 10;
 
-/// A task that waits; it may continue once the queue has dropped its copy.
+/// A waiting task. It may continue once the queue has dropped its reference.
 type Waiter = Rc<Cell<Option<Waker>>>;
 
 #[derive(Default)]
 struct Pacer {
     /// Work admitted since the last turn that [`admit_waiters`] began.
     spent: usize,
-    /// At most one entry per connection.
+    /// Waiting tasks with their work; at most one per connection.
     queue: VecDeque<(usize, Waiter)>,
     is_running: bool,
 }

@@ -20,16 +20,16 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Services in one filter.
+/// Maximum services in one filter.
 const FILTER_SERVICES_MAX: usize = 256;
 
-/// Tags in one query.
+/// Maximum tags in one query.
 const TAGS_MAX: usize = 32;
 
 /// Interval at which a blocking query checks the node's state and the user's permissions.
 const CHECK_INTERVAL_MS: u64 = 1_000;
 
-/// Bytes of a view that are rendered at a time, and the work for each; see [`pace`].
+/// Bytes of a view that are rendered at a time, and the work per byte; see [`pace`].
 const SLICE_BYTES: usize = 16 << 10;
 const RENDER_WORK: usize = 32;
 
@@ -83,7 +83,8 @@ pub async fn state(request: &Request<'_>) -> Outcome {
     }
     request.service_key("any")?;
     let mut keys = Vec::new();
-    // Dapr watches every app ID that it was ever asked for. An invalid one has no instances.
+    // Skip invalid names, which have no instances: Dapr watches every app ID that was ever
+    // requested.
     for key in names.into_iter().filter_map(|name| request.queried_service(name).ok()) {
         match request.authorize(Action::Read, &key).await {
             Ok(()) => keys.push(key),
@@ -182,7 +183,7 @@ async fn document(
     Ok(cache::get(&key, revision, Freshness::Current, build).await?.document)
 }
 
-/// The protection threshold does not apply.
+/// Renders the selected instances of a view, ignoring the protection threshold.
 async fn render(view: &View, selection: &Selection) -> Result<Document, CallError> {
     let (mut rows, mut row, mut sidecars) = (Rows::default(), Vec::new(), selection.sidecars);
     let mut slice_left = 0;

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// The longest interval between two scans.
 const SCAN_INTERVAL_MAX_MS: u64 = 60_000;
 
-/// The fewest scans that must find an instance dead.
+/// Minimum number of scans that must find an instance dead before it is removed.
 const SCANS_MIN: u64 = 4;
 
 /// Runs on one core of each node, and handles the instances that this node probes.
@@ -31,13 +31,13 @@ pub async fn remove_dead_instances(api: Api) {
     let timeout_ms = settings.remove_after_ms;
     let interval = Duration::from_millis((timeout_ms / SCANS_MIN).min(SCAN_INTERVAL_MAX_MS));
     let api = Api { shard_client: api.shard_client.for_component("consul"), ..api };
-    // By the revision of the registration, which is unique.
+    // Keyed by the registration's revision, which is unique.
     let mut dead_since_ms: HashMap<u64, u64> = HashMap::new();
     loop {
         executor::sleep(interval).await;
         let earlier = std::mem::take(&mut dead_since_ms);
         let dead = find_dead(&api).await;
-        // A node without a quorum may be the one that is unreachable.
+        // Remove nothing without a quorum: this node may be the one that is partitioned.
         if dead.is_empty() || catch_up(&api).await.is_err() {
             continue;
         }
@@ -86,7 +86,8 @@ async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     dead
 }
 
-/// Includes the namespace, so that a registration cannot cause a removal in another namespace.
+/// The probed address. Includes the namespace, so that a registration cannot cause a removal in
+/// another namespace.
 fn check_address<'a>(
     entry: &'a Entry,
     instance: &'a PersistentInstance,

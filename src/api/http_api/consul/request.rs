@@ -114,7 +114,7 @@ impl<'a> Request<'a> {
         self.key_in(group, service)
     }
 
-    /// Consul's datacenter is the namespace.
+    /// Builds a service key. Consul's datacenter (`dc`) selects the namespace.
     fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
         let namespace = self.get("dc").unwrap_or_default().to_owned();
         key_of(&Name { namespace, group: group.into(), service: service.into() }, true)
@@ -130,7 +130,8 @@ impl<'a> Request<'a> {
         is_open
     }
 
-    /// Identifies the user, once the node has started. `links`: whether to wait for that.
+    /// Authenticates the user once the node has started. If `waits` is false, a starting node
+    /// rejects the request immediately.
     pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
         while self.api.info.readiness.get() == State::Starting {
             if !waits || !self.backoff().await {
@@ -194,8 +195,8 @@ impl<'a> Request<'a> {
     }
 }
 
-/// A Consul token is `user:password`, which does not expire, or an access token, which has no
-/// colon.
+/// Extracts credentials from the Consul token. It is either `user:password`, which does not expire,
+/// or an access token, which has no colon.
 fn credentials<'a>(head: &'a Parts, parameter: Option<&'a str>) -> Credentials<'a> {
     let text = |name| str::from_utf8(head.headers.get(name)?.as_bytes()).ok();
     let bearer = || {

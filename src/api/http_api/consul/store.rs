@@ -22,7 +22,7 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use std::pin::pin;
 
-/// Dapr's registration has about 400 bytes.
+/// Size limit of a registration. Dapr's has about 400 bytes.
 pub const BODY_BYTES_MAX: usize = 64 * 1024;
 
 /// A service with this many clusters reuses those without instances. Cluster settings are removed
@@ -88,7 +88,7 @@ async fn write(
         metadata: metadata(request, registration),
         ..Instance::default()
     };
-    // The instance comes first: cluster settings would make an empty service ephemeral.
+    // Register the instance first, because cluster settings would make an empty service ephemeral.
     api.call_write(Call::Register { name: instance::name(key), instance }).await?;
     let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
     if !entry.cluster(&cluster).is_some_and(|cluster| has_check(cluster, registration)) {
@@ -101,7 +101,8 @@ async fn write(
         };
         api.call_write(Call::SetCluster { name: instance::name(key), cluster }).await?;
     }
-    // The same sidecar with its previous application port, whose check would keep passing.
+    // Remove this sidecar's instance at its previous application port, whose check would keep
+    // passing.
     for host in entry.instances.iter().map(|it| &it.host) {
         if host.ip() == ip && host.port() != port && has_id(host) {
             api.call_write(instance::deregistration(key, host)).await?;
@@ -180,7 +181,8 @@ pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError
         let text = "unknown service ID: this user has no such registration in this namespace";
         return Err(CallError::new(ErrorKind::NotFound, Code::InstanceNotFound, text));
     }
-    // In Consul an ID is unique only within a host's agent.
+    // In Consul, an ID is unique only within a host's agent, so disambiguate by the caller's
+    // address.
     if candidates.len() > 1 {
         candidates.retain(|(_, host)| host.ip().parse::<IpAddr>() == Ok(request.source));
     }

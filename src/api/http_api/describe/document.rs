@@ -97,7 +97,7 @@ fn operation(row: &Route, method: &Method) -> Value {
     operation
 }
 
-/// Unique, because each combination of path and method is.
+/// Derives a unique operation ID from the method and path.
 fn operation_id(path: &str, method: &Method) -> String {
     let mut id = method.as_str().to_ascii_lowercase();
     for part in path.split(['/', '.', '_', '-', '{', '}', '*']).filter(|part| !part.is_empty()) {

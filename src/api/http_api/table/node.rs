@@ -7,7 +7,8 @@ use nacre_node::telemetry::health::Probe::{Liveness, Readiness};
 use nacre_node::telemetry::health::ResponseFormat;
 use nacre_transport::http1::{StatusCode, reply};
 
-/// Never sent: the label of these routes is always off, so the response is 410.
+/// The reason for the unsupported inner routes. It is never sent, because their label is always
+/// off, which gives 410.
 const NODES: &str = "this version does not support requests between nodes over HTTP";
 
 pub static OPERATIONS: &[Operation] =

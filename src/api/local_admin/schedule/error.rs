@@ -1,4 +1,4 @@
-//! Why a scheduled backup failed.
+//! Errors of scheduled backups.
 
 use crate::local_admin::wire::CommandError;
 use std::fmt;
@@ -15,7 +15,7 @@ pub struct FileError {
 }
 
 impl FileError {
-    /// For `map_err`; `action` is a verb such as "create".
+    /// Returns a closure for `map_err`. `action` is a verb such as "create".
     pub fn at(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self { action, path, source }
@@ -40,7 +40,7 @@ pub enum BackupError {
     },
     /// The backup was written, but an old one could not be deleted.
     Retention(FileError),
-    /// The backup was written, but may lack acknowledged writes, for this reason.
+    /// The backup was written, but may lack acknowledged writes. Holds the reason.
     Stale(String),
     Overdue(Duration),
     Thread(io::Error),

@@ -108,8 +108,8 @@ impl Job<'_> {
     }
 }
 
-/// What is left of the interval that began at `made_ms`; `None` if a backup is due. The age of a
-/// backup dated in the future is unknown, so one is due then too.
+/// The remaining time of the interval that began at `made_ms`; `None` if a backup is due. One is
+/// also due if `made_ms` is in the future, because its age is then unknown.
 fn remaining(interval: Duration, made_ms: u64, now_ms: u64) -> Option<Duration> {
     interval.checked_sub(Duration::from_millis(now_ms.checked_sub(made_ms)?))
 }

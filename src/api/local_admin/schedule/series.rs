@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 /// Holds a backup while it is written or deleted, so that a numbered directory is always complete.
 const STAGING: &str = ".staging";
 
-/// Locked during a run. A copy of the data directory has the same ids.
+/// The lock file, held during a run, because a node on a copy of the data directory would use the
+/// same series.
 const LOCK: &str = ".lock";
 
 /// Cluster and node id, in hexadecimal as in a manifest.
@@ -30,11 +31,11 @@ pub struct Identity {
 #[derive(Debug)]
 pub struct Backup {
     sequence: u64,
-    /// The last log entry that it contains.
+    /// The index of the last log entry in the backup.
     index: u64,
     pub made_ms: u64,
     pub bytes: u64,
-    /// It may lack acknowledged writes.
+    /// Whether the backup may lack acknowledged writes.
     pub is_stale: bool,
 }
 
@@ -44,7 +45,7 @@ impl Backup {
         Self { sequence, index, made_ms, bytes, is_stale: manifest.stale.is_some() }
     }
 
-    /// For example `00000012-20261225T182256Z`.
+    /// The directory name, for example `00000012-20261225T182256Z`.
     fn name(&self) -> String {
         let time = iso_date(self.made_ms).replace(['-', ':'], "");
         let seconds = time.split('.').next().unwrap_or_default();
@@ -56,9 +57,9 @@ impl Backup {
 #[derive(Debug)]
 pub struct Series {
     path: PathBuf,
-    /// Oldest first.
+    /// The complete backups, oldest first.
     backups: Vec<Backup>,
-    /// The highest sequence number in any name, also of a damaged backup.
+    /// The highest sequence number in any directory name, including damaged backups.
     sequence: u64,
     lock: File,
 }
@@ -94,12 +95,12 @@ impl Series {
         Ok(())
     }
 
-    /// Oldest first.
+    /// The complete backups, oldest first.
     pub fn backups(&self) -> &[Backup] {
         &self.backups
     }
 
-    /// Where the next backup is written before [`Series::commit`].
+    /// The path at which the next backup is written before [`Series::commit`].
     pub fn staging(&self) -> PathBuf {
         self.path.join(STAGING).join("backup")
     }
@@ -119,9 +120,9 @@ impl Series {
         Ok(())
     }
 
-    /// Keeps the newest backup and the newest `keep` that are not stale, and calls `deleted` for
-    /// each other one. A backup that is further in the log than the newest one stays: the node was
-    /// rolled back, and it holds writes that the node has lost.
+    /// Deletes all but the newest backup and the newest `keep` that are not stale, and calls
+    /// `deleted` for each deletion. A backup with a higher log index than the newest is also kept:
+    /// the node was rolled back, and it holds writes that the node has lost.
     pub fn prune(&mut self, keep: usize, deleted: impl Fn()) -> Result<(), FileError> {
         let Some(newest) = self.backups.last() else { return self.clear_staging() };
         let (newest_index, mut current) = (newest.index, usize::from(!newest.is_stale));

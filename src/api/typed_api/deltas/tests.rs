@@ -25,7 +25,8 @@ fn at_port(port: i64) -> Published {
     Published { ip: Some("10.0.0.1".into()), port, ..Published::default() }
 }
 
-/// Few addresses, so that duplicates are common, and texts that look like JSON.
+/// A random instance. Addresses come from a small set, so duplicates are common, and some strings
+/// look like JSON.
 fn random_instance(random: &mut StdRng) -> Published {
     let ips = [None, Some(""), Some("10.0.0.1"), Some("é😀"), Some(r#"a","ip":"b,"#)];
     let ids = [None, None, Some(r#"x","ip":"y"#), Some(",")];

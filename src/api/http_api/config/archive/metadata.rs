@@ -9,17 +9,18 @@ use serde_saphyr::{Error, Options};
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-/// Bytes of all strings in `.metadata.yml`, including those repeated by aliases: enough for ten
+/// Maximum total bytes of the strings in `.metadata.yml`, after alias expansion. Enough for ten
 /// thousand configs with strings of maximum length.
 const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// YAML nodes per config in `.metadata.yml`: twelve are needed, the others allow additional fields.
+/// Maximum YAML nodes per config in `.metadata.yml`. Twelve are needed; the rest allow for
+/// additional fields.
 const NODES_PER_CONFIG_MAX: usize = 32;
 
 /// Maximum nesting of `.metadata.yml`; three levels are needed.
 const DEPTH_MAX: usize = 16;
 
-/// The document. `metadata` without a value is an empty list.
+/// The content of `.metadata.yml`. A `metadata` key without a value is an empty list.
 #[derive(Debug, Deserialize)]
 struct Document {
     #[serde(default, deserialize_with = "list")]
@@ -70,7 +71,7 @@ pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
     list.into_iter().enumerate().map(item).collect()
 }
 
-/// Servers may write duplicate keys: the last one wins.
+/// Parser options. Servers may write duplicate keys; the last one wins.
 fn options() -> Options {
     let nodes = ENTRIES_MAX * NODES_PER_CONFIG_MAX;
     serde_saphyr::options! {
@@ -100,7 +101,7 @@ fn describe_error(error: &Error) -> String {
     }
 }
 
-/// Escapes characters that YAML allows only as escapes in quotes, while JSON has them unescaped.
+/// Escapes characters that JSON strings may contain literally, but YAML strings may not.
 fn escape_unprintable(text: &str) -> Cow<'_, str> {
     let is_unprintable = |character| {
         matches!(
@@ -157,9 +158,6 @@ pub fn encode_app_name(item: &Item) -> String {
 }
 
 /// Parses `.meta.yml`: application names by the [`key`] of their config.
-///
-/// # Errors
-/// It lists more configs than an archive may have.
 pub fn parse_app_names(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> {
     let lines = || text.split(['\r', '\n']).filter_map(|line| line.split_once('='));
     if lines().nth(ENTRIES_MAX).is_some() {

@@ -1,5 +1,5 @@
-//! The path of a config in an archive. It stays below the directory that the archive is unpacked
-//! in, on any system.
+//! Encodes the path of a config in an archive, so that it cannot escape the extraction directory on
+//! any system.
 //!
 //! `..` is a valid group, and rows of an external database may have any name. Such names are
 //! percent-encoded; `%` itself is not valid in a name.
@@ -7,7 +7,6 @@
 use percent_encoding::percent_decode_str;
 use std::fmt::Write;
 
-/// `group/dataId`.
 pub fn encode(group: &str, data_id: &str) -> String {
     format!("{}/{}", component(group), component(data_id))
 }
@@ -19,7 +18,7 @@ pub fn decode(text: &str) -> String {
 }
 
 fn component(name: &str) -> String {
-    // Windows ignores trailing spaces.
+    // Windows ignores trailing spaces, so `.. ` also refers to the parent directory.
     let is_relative = name.chars().all(|character| matches!(character, '.' | ' '));
     let is_drive = matches!(name.as_bytes(), [letter, b':'] if letter.is_ascii_alphabetic());
     let mut encoded = String::with_capacity(name.len());

@@ -7,8 +7,8 @@ use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
 /// Maximum lines of one diff.
 const LINES_MAX: usize = 5_000;
 
-/// The work of marking words: the sum of the squares of the changes' sizes in bytes. Changes beyond
-/// it are shown without marks.
+/// Work budget for marking changed words: the sum of the squared sizes of the changes, in bytes.
+/// Further changes are shown without marks.
 const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 
 /// The hunks, and the numbers of added and removed lines.
@@ -54,7 +54,7 @@ pub fn between(before: &str, after: &str) -> Value {
     json!({ "added": added, "cut": removed_count, "isWhole": lines < LINES_MAX, "hunks": hunks })
 }
 
-/// `start` is added to the line's positions in the two texts.
+/// Encodes one diff line. `start` is added to its positions in the two texts.
 fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
     let mut parts = vec![String::new()];
     for (is_changed, text) in line.values() {
@@ -83,7 +83,7 @@ fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
         "before": line.old_index().map(|at| start.0 + at + 1),
         "after": line.new_index().map(|at| start.1 + at + 1),
         "parts": parts,
-        // The last line has no trailing newline.
+        // True for a last line without a trailing newline.
         "isOpen": is_open,
     })
 }

@@ -18,7 +18,7 @@ const INLINE_INSTANCES_MAX: usize = 256;
 pub struct Listing {
     /// The number of instances that pass the filter.
     pub matches: usize,
-    /// One page of them, as Nacos shows instances.
+    /// One page of the matching instances, in Nacos' format.
     pub instances: Vec<Value>,
     pub counts: Counts,
 }
@@ -36,9 +36,9 @@ struct Filter {
     cluster: Option<String>,
     healthy: Option<bool>,
     enabled: Option<bool>,
-    /// Part of the address, of a metadata key or of a value, in lower case.
+    /// Lower-case text to find in the address or the metadata.
     text: String,
-    /// `text` as it appears in the metadata's JSON if it is `key=value`.
+    /// If `text` is `key=value`, the form in which that pair appears in the metadata's JSON.
     pair: Option<String>,
 }
 

@@ -77,7 +77,7 @@ fn rollback_keeps_backups_with_higher_log_index() {
 }
 
 #[test]
-fn stale_backups_displace_only_each_other() {
+fn stale_backups_do_not_displace_current_ones() {
     let root = Root::new("stale");
     root.back_up("n", 1, 0, 2);
     root.back_up("n", 2, 0, 2);
