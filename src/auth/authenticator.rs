@@ -70,19 +70,20 @@ struct State {
 /// Results of password checks, and rejections at limits, on this core since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AuthCounters {
-    /// Correct, including those found in the cache.
+    /// Correct passwords, including cache hits.
     pub correct: u64,
     /// Wrong password or unknown user.
     pub wrong: u64,
-    /// Not compared: too many failures before.
+    /// Attempts rejected without a comparison because of too many earlier failures.
     pub throttled: u64,
-    /// Not compared: the password thread's queue was full.
+    /// Attempts rejected without a comparison because the password thread's queue was full.
     pub busy: u64,
-    /// Joined an identical check that was in progress. Also counted by its result.
+    /// Attempts that joined an identical check in progress. They are also counted under their
+    /// result.
     pub shared: u64,
-    /// Jobs for which the identity provider's queue had no capacity.
+    /// Jobs rejected because the identity provider's queue was full.
     pub provider_queue_full: u64,
-    /// Unbound tokens of names for which the baselines had no capacity.
+    /// Unbound tokens rejected because the baselines were full and had no entry for their user.
     pub baselines_full: u64,
 }
 
@@ -122,7 +123,7 @@ pub enum Identification {
     NeedsKeyRefresh,
 }
 
-/// Why a gRPC request cannot be executed yet.
+/// The reason that a gRPC request is denied or deferred.
 #[derive(Debug, PartialEq, Eq)]
 pub enum AuthorizeError {
     Denied(Denial),
@@ -202,9 +203,6 @@ impl Authenticator {
     }
 
     /// Authenticates a gRPC request by its headers, before its body is parsed.
-    ///
-    /// # Errors
-    /// The request is denied, or needs an asynchronous check first.
     pub fn authenticate<'h>(
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
@@ -223,9 +221,6 @@ impl Authenticator {
     /// contexts that the user may read.
     ///
     /// `decisions` are the policy service's results for the checks that an earlier call returned.
-    ///
-    /// # Errors
-    /// The request is denied, or needs an asynchronous check first.
     pub fn authorize<'h>(
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
@@ -299,9 +294,6 @@ impl Authenticator {
     }
 
     /// Queries the policy service about one request whose user has the permission.
-    ///
-    /// # Errors
-    /// The service denies the request, or does not respond.
     pub async fn check_policy(
         &self,
         claims: Option<&Claims>,
@@ -360,9 +352,6 @@ impl Authenticator {
     }
 
     /// Queries the policy service for the namespaces in which the caller may perform these actions.
-    ///
-    /// # Errors
-    /// Too many checks are in flight.
     pub async fn namespace_access(
         &self,
         claims: Option<&Claims>,
@@ -443,8 +432,8 @@ impl Authenticator {
     ) -> Result<Rc<VerifiedToken>, TokenError> {
         let now_s = now.unix_ms / 1_000;
         self.refresh_signer(state, all);
-        // A revoked entry is verified again: a token without a credential claim may be valid for
-        // the new credential.
+        // Verify a revoked cache entry again, because a token without a credential claim may be
+        // valid for the new credential.
         if let Some(cached) = state.tokens.get(token).filter(|cached| !cached.is_revoked(all)) {
             let is_expired = cached.claims.expires_s < now_s;
             return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
@@ -553,7 +542,8 @@ impl Authenticator {
     }
 
     /// # Errors
-    /// The password queue is full; respond with 503.
+    /// Hashes a password on the password thread. Fails with `Denial::Busy` (503) if its queue is
+    /// full.
     pub async fn hash(&self, password: Password) -> Result<Option<String>, Denial> {
         match self.run_on_worker(AuthJob::Hash(password)).await {
             Some(JobResult::Hashed(hash)) => Ok(hash),
@@ -580,7 +570,7 @@ impl Authenticator {
             {
                 self.verify_credentials(&credentials.without_token(), from).await?
             }
-            // Only the password extends an LDAP user's access.
+            // Renewing an LDAP user's token extends access only if the password is verified again.
             Ok(claims)
                 if self.is_ldap_user(&claims.user.name)
                     && credentials.token().is_some()
@@ -590,7 +580,8 @@ impl Authenticator {
             }
             claims => claims?,
         };
-        // Nothing reports that an external user was disabled, so a renewal keeps the expiry.
+        // This server is not notified when an external user is disabled, so a renewal keeps the
+        // original expiry.
         let until_s = if is_reserved(&claims.user.name) { claims.expires_s } else { u64::MAX };
         self.begin_session(&claims.user, until_s)
     }
@@ -607,9 +598,6 @@ impl Authenticator {
     }
 
     /// Exchanges an authorization code from the identity provider for a token.
-    ///
-    /// # Errors
-    /// The identity provider rejects the login or is unreachable.
     pub async fn exchange(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
         match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
@@ -620,9 +608,6 @@ impl Authenticator {
     }
 
     /// The identity provider's metadata, fetched if it is not cached.
-    ///
-    /// # Errors
-    /// The provider is unreachable.
     pub async fn provider_metadata(&self) -> Result<Arc<ProviderMetadata>, Denial> {
         let oidc = self.0.policy.oidc.as_ref().ok_or(Denial::NoProvider)?;
         if oidc.metadata().is_none() {

@@ -1,8 +1,8 @@
 //! Credential baselines: revocation of tokens that have no credential claim (`auth.md` 4.1).
 //!
-//! Nacos and earlier releases issue such tokens. One is valid while its user still has the first
-//! credential that this cluster saw under that name: the baseline. Baselines outlive their users,
-//! so that a new user of the same name does not inherit the tokens.
+//! Nacos and earlier releases issue such tokens. Such a token is valid while its user still has the
+//! baseline: the first credential that this cluster saw under that name. Baselines outlive their
+//! users, so that a new user of the same name does not inherit the tokens.
 //!
 //! An entry only moves from absent to a fingerprint to `REVOKED`. So every node can merge what it
 //! has seen into the replicated record, in any order.
@@ -29,13 +29,13 @@ const REVOKED: u32 = 0;
 const _: () =
     assert!(FORMAT.len() + (BASELINES_MAX * ENTRY_BYTES * 4).div_ceil(3) <= SWITCH_VALUE_BYTES_MAX);
 
-/// Which tokens without a credential claim are accepted.
+/// The policy for tokens without a credential claim.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum UnboundTokens {
-    /// Until their user's first password reset or deletion.
+    /// Accepted until their user's first password reset or deletion.
     #[default]
     UntilReset,
-    /// Whenever a user of that name exists.
+    /// Accepted whenever a user of that name exists.
     Accept,
     Reject,
 }
@@ -50,7 +50,8 @@ fn truncated(fingerprint: Fingerprint) -> u32 {
 }
 
 impl Baselines {
-    /// The replicated record. Any other value of the switch entry counts as an empty one.
+    /// Loads the replicated record from its switch entry. A value in an unknown format counts as
+    /// empty.
     pub fn load(tables: &Tables) -> Self {
         Self::decode(tables.switches().load().baselines())
     }

@@ -51,7 +51,8 @@ impl BootstrapToken {
     }
 
     /// # Errors
-    /// The file cannot be written; then the first administrator can only be created from localhost.
+    /// Writes the token to its file. If that fails, the first administrator can only be created
+    /// from localhost.
     pub fn save(&self) -> io::Result<()> {
         if read(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());

@@ -77,7 +77,7 @@ impl<'a> Credentials<'a> {
         Self { bearer: None, token: None, ..*self }
     }
 
-    /// The token: `Authorization` before `accessToken`.
+    /// The token. `Authorization` takes precedence over `accessToken`.
     pub fn token(&self) -> Option<&'a str> {
         self.bearer.or(self.token)
     }

@@ -1,8 +1,8 @@
 //! External authorization by a policy service that speaks Envoy's `ext_authz` protocol, such as
 //! Open Policy Agent. It checks reads and writes in the configured namespaces.
 //!
-//! It is queried after the user's own permissions have allowed a request, so it can only restrict
-//! access.
+//! The service is queried only after the user's own permissions have allowed a request, so it can
+//! only restrict access.
 
 pub mod address;
 mod cache;
@@ -63,9 +63,9 @@ pub struct ExtAuthzCounters {
     pub denied: u64,
     /// Decisions served from the cache.
     pub cached: u64,
-    /// The service timed out or was unreachable.
+    /// Checks for which the service timed out or was unreachable.
     pub unavailable: u64,
-    /// Not sent: too many checks were in flight.
+    /// Checks that were not sent because too many were in flight.
     pub busy: u64,
 }
 
@@ -130,8 +130,8 @@ impl ExtAuthz {
     /// no check and is allowed.
     ///
     /// # Errors
-    /// All are denied, or one got no response. A client that retries then gets all decisions, the
-    /// others from the cache.
+    /// All checks are denied, or one got no response. A retry gets the completed decisions from the
+    /// cache.
     pub async fn check_all(
         &self,
         checks: &[Option<AuthzCheck>],
@@ -206,14 +206,14 @@ impl ExtAuthz {
     }
 }
 
-/// What the policy service allows one caller in whole namespaces, for requests that read or write
+/// The policy service's per-namespace decisions for one caller, for requests that read or write
 /// many resources.
 #[derive(Debug, Clone, Default)]
 pub struct NamespaceAccess {
-    /// `None`: there is no such service.
+    /// `None` if no policy service is configured.
     settings: Option<Arc<ExtAuthzSettings>>,
-    /// Read and write, in the order of the configured namespaces. Empty if the service was not
-    /// queried.
+    /// The `[read, write]` decisions, in the order of the configured namespaces. Empty if the
+    /// service was not queried.
     allowed: Box<[[bool; 2]]>,
 }
 
@@ -227,7 +227,8 @@ impl NamespaceAccess {
     }
 
     /// # Errors
-    /// Too many checks are in flight.
+    /// Queries the service about these actions in each namespace that it controls. Fails if too
+    /// many checks are in flight.
     pub async fn query(
         service: &ExtAuthz,
         caller: &Rc<Principal>,
@@ -251,7 +252,7 @@ impl NamespaceAccess {
         Ok(Self { settings: Some(rules), allowed: allowed.into() })
     }
 
-    /// Whether the service allows this, or does not control it.
+    /// Whether the service allows the action, or does not control the resource.
     pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
         match resource {
             Resource::Item { namespace, .. } => self.allows_in(action, namespace),

@@ -1,7 +1,7 @@
 //! The token key from the settings, which can change while the node runs.
 //!
-//! Every core reads it for each request with a token; the thread that watches the properties file
-//! writes it. Without such a setting the replicated key signs.
+//! Every core reads the key for each request with a token; the thread that watches the properties
+//! file writes it. If no key is configured, the replicated key signs tokens.
 
 use super::limits::GENERATED_KEY_BYTES;
 use super::token::Signer;
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Default)]
 pub struct TokenKeys {
     configured: ArcSwapOption<Signer>,
-    /// Increases with each new key, here or of an identity provider.
+    /// Increases whenever the configured key or an identity provider's key changes.
     version: AtomicU64,
     accepted: AtomicU64,
     rejected: AtomicU64,

@@ -38,7 +38,7 @@ pub enum LdapOutcome {
 pub struct Directory {
     config: LdapConfig,
     epoch: Epoch,
-    /// For each server, until when logins skip it.
+    /// For each server, the time until which logins skip it.
     skip_until_ms: Box<[AtomicU64]>,
     /// The index of the server that responded last, which is tried first.
     preferred: AtomicUsize,
@@ -108,7 +108,8 @@ impl Directory {
         LdapOutcome::Unreachable
     }
 
-    /// Moves a time to [`DIRECTORY_BACKOFF_MS`] from now, if it has passed. Returns whether it had.
+    /// Sets `until_ms` to [`DIRECTORY_BACKOFF_MS`] from now if it has passed. Returns whether it
+    /// was updated.
     fn postpone(&self, until_ms: &AtomicU64) -> bool {
         let now_ms = self.epoch.elapsed_ms();
         let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_BACKOFF_MS);
@@ -119,8 +120,8 @@ impl Directory {
 impl Permit {
     /// Checks a user's password. A panic in the LDAP library fails this login only.
     pub fn check(&self, name: &str, password: &str) -> LdapOutcome {
-        // A bind without a password succeeds as anonymous (RFC 4513, 5.1.2): it proves nothing.
-        // Servers close the connection on a long request, which would look like an outage.
+        // Reject empty passwords, which bind as anonymous (RFC 4513, 5.1.2). Reject long values
+        // too: the server would close the connection, which would look like an outage.
         let is_too_long = name.len().max(password.len()) > DIRECTORY_TEXT_BYTES_MAX;
         // Directories ignore surrounding spaces, so each variant would become another local user.
         if name.is_empty() || name.trim() != name || password.is_empty() || is_too_long {

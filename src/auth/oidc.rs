@@ -42,8 +42,8 @@ pub struct OidcSettings {
     pub client_secret: Password,
     /// The scopes that the console's login requests.
     pub scope: String,
-    /// Where the provider redirects browsers after a login. Empty disables single sign-on in the
-    /// console.
+    /// The URI to which the provider redirects browsers after a login. Empty disables single
+    /// sign-on in the console.
     pub redirect_uri: String,
     /// The accepted audiences of tokens that programs send.
     pub audiences: Vec<String>,
@@ -76,7 +76,7 @@ pub struct Oidc {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenError {
     Denied(Denial),
-    /// It names an unknown key: the provider's keys must be fetched again.
+    /// The token names an unknown key, so the provider's keys must be fetched again.
     UnknownKey,
 }
 

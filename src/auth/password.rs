@@ -17,8 +17,8 @@ impl fmt::Debug for Password {
     }
 }
 
-/// A hash that no password matches: its last bits cannot result from bcrypt. Unknown users are
-/// compared with it, so that they take as long as known ones.
+/// A hash that no password matches, because bcrypt cannot produce its last bits. Logins of unknown
+/// users are checked against it, so that they take as long as other logins.
 const DUMMY_HASH: &str = "$2a$10$abcdefghijklmnopqrstuu5Lo0g67CiD3M4RpN1BmBb4Crp5w7dby";
 
 /// Character classes of a generated password, which has at least one of each, as in Nacos.
@@ -37,10 +37,7 @@ pub enum PasswordError {
     Nul,
 }
 
-/// Checks whether a new password is allowed.
-///
-/// # Errors
-/// The password is blank, or bcrypt would truncate it.
+/// Rejects a new password that is blank or that bcrypt would truncate.
 pub fn check(password: &str) -> Result<(), PasswordError> {
     if password.trim().is_empty() {
         return Err(PasswordError::Blank);
@@ -103,7 +100,7 @@ mod tests {
         }
     }
 
-    /// The hash in Nacos' own schema (password `nacos`), and the prefixes of other bcrypt
+    /// Covers the hash in Nacos' schema (password `nacos`) and the prefixes of other bcrypt
     /// libraries.
     #[test]
     fn hashes_of_other_bcrypt_libraries_verify() {

@@ -1,11 +1,11 @@
-//! The passwords that were correct in the last seconds, for clients that send theirs with every
-//! request. Each core has one cache.
+//! Per-core cache of recently verified passwords, for clients that send their password with every
+//! request.
 
 use super::limits::{PASSWORD_CACHE_MS, PASSWORDS_CACHED_MAX};
 use nacre_shards::auth::Fingerprint;
 use std::collections::HashMap;
 
-/// Entries by a keyed digest of name and password.
+/// Verified logins, keyed by a digest of user name and password.
 #[derive(Default)]
 pub struct PasswordCache {
     hashers: [ahash::RandomState; 2],
@@ -13,7 +13,7 @@ pub struct PasswordCache {
 }
 
 struct Entry {
-    /// The stored credential of the name at the time of the check.
+    /// Fingerprint of the user's stored credential when the password was verified.
     credential: Fingerprint,
     until_ms: u64,
     /// The authenticated user, whose name has a prefix if LDAP verified the password.
@@ -21,13 +21,14 @@ struct Entry {
 }
 
 impl PasswordCache {
-    /// 128 bits under two random keys: an attacker cannot construct a collision.
+    /// Hashes a login to 128 bits with two random keys, so that collisions cannot be constructed.
     pub fn digest(&self, login: (&str, &str)) -> u128 {
         let [high, low] = self.hashers.each_ref().map(|hasher| hasher.hash_one(login));
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// The user of a name and password, unless the stored credential has changed since the check.
+    /// Returns the cached user for a login, unless the entry has expired or the stored credential
+    /// has changed.
     pub fn get(&self, login: (&str, &str), credential: Fingerprint, now_ms: u64) -> Option<&str> {
         let entry = self.entries.get(&self.digest(login))?;
         (entry.credential == credential && now_ms < entry.until_ms).then_some(&entry.user)

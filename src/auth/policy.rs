@@ -1,5 +1,5 @@
-//! Which parts of a node require authentication, and the token settings (`auth.md` 1). Shared by
-//! all cores.
+//! The authentication policy: which APIs require authentication, and the token settings (`auth.md`
+//! 1). Shared by all cores.
 
 use super::baselines::UnboundTokens;
 use super::ext_authz;
@@ -27,22 +27,22 @@ pub struct Policy {
     pub console: bool,
     /// Lifetime of a token, seconds.
     pub token_ttl_s: u64,
-    /// Logins of a user get the same token until a tenth of its lifetime is left.
+    /// If true, a user's logins return the same token until a tenth of its lifetime is left.
     pub token_cache: bool,
     pub unbound_tokens: UnboundTokens,
-    /// The LDAP directory, if users are looked up there as well.
+    /// The LDAP directory, if configured.
     pub directory: Option<LdapConfig>,
-    /// The identity provider, if users come from there.
+    /// The OIDC identity provider, if configured.
     pub oidc: Option<Arc<Oidc>>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
-    /// The key from the settings; without one the replicated key is used.
+    /// The token signing key from the settings. If none is set, the replicated key is used.
     pub keys: Arc<TokenKeys>,
     /// The result of the check for well-known passwords.
     pub known_passwords: Arc<KnownPasswords>,
 }
 
-/// Whether a name has the prefix of LDAP or OIDC users. It has no local password, whichever source
-/// of users is configured: Nacos stores the password `nacos` for every LDAP user.
+/// Returns true if a name has the LDAP or OIDC prefix. Such a user can never log in with a local
+/// password, because Nacos stores the password `nacos` for every LDAP user.
 pub fn is_reserved(user: &str) -> bool {
     user.starts_with(ldap::PREFIX) || user.starts_with(oidc::PREFIX)
 }

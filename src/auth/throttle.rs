@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 struct Failures {
     /// For each entry, the time until which its failures count, in `tick_ms`.
     until_ms: Box<[AtomicU64]>,
-    /// How long one failure counts.
+    /// Time until one failure expires.
     each_ms: u64,
     /// Number of failures before attempts are rejected.
     allowed: u64,
@@ -63,7 +63,7 @@ impl Throttle {
         self.admits_user(user, now_ms) && self.addresses.admits(self.hash(network(from)), now_ms)
     }
 
-    /// Whether the user's own failures allow another attempt.
+    /// Returns true if the user is below the failure limit, regardless of the address.
     pub fn admits_user(&self, user: &str, now_ms: u64) -> bool {
         self.users.admits(self.hash(user), now_ms)
     }

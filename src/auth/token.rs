@@ -31,7 +31,7 @@ const KEY_BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-/// Whether a key from the settings, as it is or encoded once more, is publicly known.
+/// Returns true if a configured key is a publicly known key or its Base64 encoding.
 pub fn is_published(text: &str) -> bool {
     let text = text.trim();
     let decoded = KEY_BASE64.decode(text).unwrap_or_default();
@@ -87,7 +87,7 @@ impl fmt::Debug for Signer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
     pub user: Subject,
-    /// Unix seconds.
+    /// Expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 
@@ -135,7 +135,7 @@ struct Header {
     crit: bool,
 }
 
-/// True for any value of a member, including `null`.
+/// Deserializes any value, including `null`, as `true`, to detect that a field is present.
 pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
     serde::de::IgnoredAny::deserialize(value).map(|_| true)
 }
@@ -164,7 +164,7 @@ impl Signer {
         }
     }
 
-    /// `{"alg":"HS…"}`, encoded: Nacos compares these bytes.
+    /// The Base64 encoding of `{"alg":"HS…"}`. Nacos compares this header byte for byte.
     const fn header(&self) -> &'static str {
         match self.0 {
             KeyedMac::Hs256(_) => "eyJhbGciOiJIUzI1NiJ9",
@@ -226,8 +226,8 @@ impl Signer {
         Ok(received)
     }
 
-    /// Accepts headers with more fields, as other issuers write `typ`. The algorithm must be that
-    /// of the key.
+    /// Checks that the header names the key's algorithm. Extra fields are allowed, because other
+    /// issuers add `typ`.
     fn check_header(&self, header: &str) -> Result<(), Denial> {
         if header == self.header() {
             return Ok(());

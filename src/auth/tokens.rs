@@ -1,4 +1,4 @@
-//! The cache of verified tokens of one core.
+//! Per-core cache of verified tokens.
 
 use super::limits::TOKENS_PER_GENERATION_MAX;
 use super::token::Claims;
@@ -49,9 +49,9 @@ impl VerifiedToken {
     }
 }
 
-/// Hashes only the last bytes of a token, under random keys. They belong to its signature, and all
-/// cached tokens were verified, so these bytes are random. The other 180 bytes or so are only read
-/// once, by the comparison.
+/// Hashes only a token's last bytes, with random keys. These bytes are part of a verified
+/// signature, so they are random. The other 180 or so bytes are read only once, by the equality
+/// check.
 #[derive(Debug, Clone)]
 struct SuffixHashState([u64; 2]);
 
@@ -115,8 +115,8 @@ fn halves(tail: [u8; SUFFIX_BYTES]) -> (u64, u64) {
     ((both >> 64) as u64, both as u64)
 }
 
-/// Two generations: when the young one is full it replaces the old one, and a hit in the old one
-/// moves the token back to the young one. So tokens in use stay.
+/// An approximate LRU cache with two generations. When the young generation is full, it replaces
+/// the old one. A hit in the old generation moves the token back to the young one.
 #[derive(Debug, Default)]
 pub struct TokenCache {
     young: Generation,
@@ -141,7 +141,7 @@ impl TokenCache {
         verified
     }
 
-    /// Forgets all tokens, because the signing key has changed.
+    /// Clears the cache. Called when the signing key changes.
     pub fn clear(&mut self) {
         self.young.clear();
         self.old.clear();

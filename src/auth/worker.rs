@@ -1,8 +1,8 @@
 //! The workers that do the blocking part of authentication, and each core's connection to them.
 //!
-//! One thread compares passwords, one talks to the identity provider, and each LDAP login gets its
-//! own. So no external service delays local logins or another service. The workers have no user
-//! table: each job brings the hash to compare with.
+//! One thread verifies passwords, one calls the identity provider, and each LDAP login gets its own
+//! thread, so a slow external service delays only its own logins. Workers have no user table: each
+//! job carries the password hash.
 
 use super::ldap::{Directory, LdapOutcome};
 use super::limits::{
@@ -30,7 +30,7 @@ const UNFINISHED_MAX: usize = PASSWORD_JOBS_MAX + PROVIDER_JOBS_MAX + DIRECTORY_
 pub struct PasswordAttempt {
     pub user: Box<str>,
     pub password: Password,
-    /// `None`: there is no local user of this name.
+    /// The local user's password hash, or `None` if no such user exists.
     pub hash: Option<Box<str>>,
     pub from: IpAddr,
     /// Time of the attempt, used to throttle failures.
@@ -55,20 +55,20 @@ pub enum AuthJob {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobResult {
     Correct,
-    /// Not a local user's password, but correct for an LDAP user.
+    /// The password does not match a local user, but LDAP accepted it.
     CorrectInLdap,
     Wrong,
     /// The password needs an LDAP check, and the directory is unreachable.
     Unreachable,
-    /// Not compared: too many failures of this user before.
+    /// The password was not checked, because the user has too many recent failures.
     Throttled,
-    /// Not compared: too many failures from this address before.
+    /// The password was not checked, because the address has too many recent failures.
     AddressThrottled,
-    /// `None`: the password is not valid, see [`password::check`].
+    /// The new hash, or `None` if [`password::check`] rejects the password.
     Hashed(Option<String>),
     /// The identity provider's keys have been refreshed, if possible.
     KeysRefreshed,
-    /// The user whom the identity provider has authenticated.
+    /// The result of a code exchange at the identity provider.
     Exchanged(Result<Claims, Denial>),
 }
 
@@ -125,7 +125,8 @@ impl JobSender {
 }
 
 impl JobQueue {
-    /// Passes each job to `handle`, and `None` when there was none for `idle`.
+    /// Calls `handle` with each job, and with `None` at the start and after each `idle` period
+    /// without a job.
     fn serve(&self, idle: Duration, mut handle: impl FnMut(Option<Job>)) {
         handle(None);
         loop {
@@ -185,8 +186,8 @@ fn execute(
     }
 }
 
-/// The latest comparisons. Each core submits its own job for a burst of identical checks, and only
-/// the first one is computed.
+/// Caches recent password comparisons, so that a burst of identical checks from several cores runs
+/// bcrypt only once.
 #[derive(Default)]
 struct RecentComparisons {
     hashers: [ahash::RandomState; 2],
@@ -337,7 +338,6 @@ impl PasswordClient {
         Some(result)
     }
 
-    /// Whether there are no results to take.
     pub fn is_idle(&self) -> bool {
         self.results.finished.load(Ordering::Acquire) == self.received_count
     }

@@ -32,7 +32,7 @@ impl Authenticator {
         let is_valid = match (credential.replace(current), policy.unbound_tokens) {
             (Some(claimed), _) if claimed == current => true,
             (None, UnboundTokens::Reject) => return Err(Denial::Invalid),
-            // Nacos' response for a user who never existed here.
+            // As in Nacos, a user who never existed here gets 403.
             _ if current == Fingerprint::ABSENT && is_first() => return Err(Denial::Forbidden),
             (Some(_), _) => false,
             (None, UnboundTokens::Accept) => current != Fingerprint::ABSENT,
@@ -52,7 +52,7 @@ impl Authenticator {
         if self.identities().load().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
     }
 
-    /// Completes when the user is revoked; never without a user.
+    /// Completes when the user is revoked. Never completes if `user` is `None`.
     pub async fn revoked(&self, user: Option<&Subject>) -> Denial {
         let Some(user) = user else { return std::future::pending().await };
         loop {

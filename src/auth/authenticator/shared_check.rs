@@ -12,14 +12,14 @@ use std::net::IpAddr;
 /// The digest of name and password, and the stored credential that they are compared with.
 type Key = (u128, Fingerprint);
 
-/// A job's result, and the address that it was throttled by.
+/// A running check. Yields its result and the client address that throttling applied to.
 type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
 /// The jobs that some task waits for.
 #[derive(Default)]
 pub(super) struct PendingChecks {
     jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,
-    /// Checks that joined a job.
+    /// The number of checks that joined an existing job.
     pub joined: Cell<u64>,
 }
 
@@ -42,7 +42,7 @@ impl Authenticator {
         let digest = self.0.state.borrow().passwords.digest((&attempt.user, &attempt.password.0));
         loop {
             match self.join_or_start((digest, stored), &attempt).await {
-                // The failures of another client's address do not count against this one.
+                // The joined job was throttled for another client's address, so try again.
                 (Some(JobResult::AddressThrottled), from) if from != attempt.from => {}
                 (result, _) => return result,
             }

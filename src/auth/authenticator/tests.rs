@@ -20,7 +20,8 @@ struct Fixture {
     _inbox: worker::JobQueue,
 }
 
-/// Authentication is on for clients and the admin API; the replicated key signs.
+/// A fixture with authentication on for clients and the admin API. Tokens are signed with the
+/// replicated key.
 fn fixture() -> Fixture {
     fixture_with_oidc(None)
 }
@@ -99,8 +100,8 @@ fn login_during_startup_returns_503() {
     }
 }
 
-/// Every request type, without credentials and as users with: permissions in another namespace,
-/// read only, read and write, all permissions.
+/// Sends every request type without credentials, and as users with permissions in another
+/// namespace, read-only, read-write and all permissions.
 #[test]
 fn every_request_type_checks_its_permission() {
     let mut env = fixture();
@@ -250,7 +251,7 @@ fn revoked_permissions_apply_immediately() {
 
 /// The permissions of a token are cached: each kind of change must invalidate them.
 #[test]
-fn cached_token_sees_every_permission_change() {
+fn permission_changes_apply_to_cached_tokens() {
     let mut env = fixture();
     env.change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
     let (bob, eve) = (env.token("bob"), env.token("eve"));

@@ -15,7 +15,7 @@ pub enum Address {
     Tcp {
         host: String,
         port: u16,
-        /// `None`: plain text.
+        /// The trust roots; `None` without TLS.
         trust: Option<Trust>,
     },
 }
@@ -81,7 +81,8 @@ impl fmt::Display for Address {
 pub(super) fn connect_unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-    // It succeeds or fails immediately, even if the service's backlog is full.
+    // A non-blocking Unix connect succeeds or fails immediately, even if the service's backlog is
+    // full.
     connect(&socket, &SocketAddrUnix::new(path)?)?;
     Pollable::new(UnixStream::from(socket))
 }

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 type Generation = HashMap<u128, (Instant, bool), ahash::RandomState>;
 
-/// Two generations: when the young one is full, it replaces the old one.
+/// A cache with two generations: when the young one is full, it replaces the old one.
 #[derive(Debug)]
 pub struct DecisionCache {
     hashers: [ahash::RandomState; 2],

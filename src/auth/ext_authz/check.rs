@@ -9,7 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// Stands for all groups, names or types.
+/// The wildcard for a group, name or type.
 const ALL: &str = "*";
 
 /// Characters escaped in a path: a name with a slash must not look like two segments.
@@ -25,9 +25,9 @@ pub enum Protocol {
 /// The caller; shared by several checks.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Principal {
-    /// Empty if client authentication is off.
+    /// The user name; empty if client authentication is off.
     pub name: Box<str>,
-    /// Separated by commas.
+    /// The user's roles, separated by commas.
     pub roles: Box<str>,
 }
 

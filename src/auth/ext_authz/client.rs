@@ -21,7 +21,6 @@ use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// Cheap to clone.
 #[derive(Clone)]
 pub struct Client(Rc<ClientState>);
 
@@ -32,7 +31,8 @@ struct ClientState {
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
     received_bytes: Rc<Cell<u64>>,
-    /// Nothing was received during this timeout of a check, so the connection must be closed.
+    /// Set to a check's timeout if nothing was received for that long. The connection is then
+    /// closed.
     stalled_for: Cell<Option<Duration>>,
     /// After a connection failure, checks fail immediately until this time.
     backoff_until: Cell<Option<Instant>>,
@@ -89,7 +89,7 @@ impl Client {
     }
 }
 
-/// Runs one connection after the other while there are checks.
+/// The driver task: serves checks, and reconnects as long as any are queued.
 async fn drive(shared: Rc<ClientState>) {
     loop {
         let session = async { future::or(shared.stalled(), shared.serve()).await };

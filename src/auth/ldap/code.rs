@@ -1,13 +1,13 @@
-//! Interprets LDAP result codes (RFC 4511, 4.1.9 and appendix A.2): does an error concern the user
-//! who logs in, or the directory? A login attempt can use any name, so an error that the name
-//! causes must not block the logins of others.
+//! Classifies LDAP result codes (RFC 4511, 4.1.9 and appendix A.2) as errors of the user or of the
+//! directory. A login attempt can use any name, so an error that the name causes must not block
+//! other logins.
 
 use std::io;
 
 const SUCCESS: u32 = 0;
 pub const REFERRAL: u32 = 10;
 
-/// Why the directory did not decide whether a password is correct.
+/// The reason that the directory could not verify a password.
 #[derive(Debug)]
 pub enum DirectoryError {
     /// The server is unavailable: logins skip it for a while.
@@ -39,10 +39,7 @@ impl DirectoryError {
     }
 }
 
-/// Whether a bind accepted the password.
-///
-/// # Errors
-/// The code does not tell whether the password is correct.
+/// Whether a bind accepted the password. Fails if the result code is inconclusive.
 pub fn is_bound(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),
@@ -62,10 +59,8 @@ pub fn is_bound(code: u32) -> Result<bool, DirectoryError> {
     }
 }
 
-/// Whether a search was complete. False: the name does not belong to exactly one user.
-///
-/// # Errors
-/// The code does not tell which entries exist.
+/// Whether a search completed. Returns false if the name does not identify exactly one user, and
+/// fails if the result code is inconclusive.
 pub fn is_found(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),

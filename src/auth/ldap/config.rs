@@ -47,7 +47,7 @@ impl LdapConfig {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
-    /// In lower case; an IPv6 address has no brackets.
+    /// The host in lower case. An IPv6 address has no brackets.
     pub host: String,
     pub port: u16,
     pub is_ldaps: bool,

@@ -37,10 +37,7 @@ impl<'a> Login<'a> {
         Self { config, name, password }
     }
 
-    /// Whether the directory accepts the password.
-    ///
-    /// # Errors
-    /// This server did not decide.
+    /// Runs the login against one server, and returns whether it accepts the password.
     pub async fn run(&self, server: &Server) -> Result<bool, DirectoryError> {
         let config = self.config;
         let mut ldap = self.with_timeout(self.connect(server, config.start_tls)).await?;
@@ -166,7 +163,8 @@ impl<'a> Login<'a> {
     async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
         let LdapConfig { bind_dn, bind_password, .. } = self.config;
         if !bind_dn.is_empty() && !self.bind(ldap, bind_dn, &bind_password.0).await? {
-            // An outage: repeating the bind at each login might lock the search account.
+            // Treat this as an outage, because repeating the bind at each login might lock the
+            // search account.
             return Err(io::Error::other("invalid credentials of the search account").into());
         }
         self.with_timeout(self.read_matches(ldap, base)).await
@@ -192,7 +190,8 @@ impl<'a> Login<'a> {
                     if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
                         matches.referrals.push(result.refs);
                     } else if !code::is_found(result.rc)? && !matches.entries.is_empty() {
-                        // There may be more entries, so the name is not known to be unique.
+                        // The search was incomplete, so add a dummy entry to make the name count as
+                        // not unique.
                         matches.entries.push(String::new());
                     }
                     return Ok(matches);

@@ -35,17 +35,17 @@ impl LoginAttempt {
         URL_SAFE_NO_PAD.encode(self.0)
     }
 
-    /// Echoed by the provider; binds the callback to this browser.
+    /// The `state` parameter, which the provider echoes. It binds the callback to this browser.
     pub fn state(&self) -> String {
         self.derived(b"state")
     }
 
-    /// Included in the ID token; binds it to this login.
+    /// The nonce, which binds the ID token to this login.
     pub fn nonce(&self) -> String {
         self.derived(b"nonce")
     }
 
-    /// Needed to exchange the code.
+    /// The PKCE verifier, which is needed to exchange the code.
     pub fn verifier(&self) -> String {
         self.derived(b"verifier")
     }

@@ -11,10 +11,8 @@ use serde_json::Value;
 /// Fallback claims for the user name. Only `sub` is always present.
 const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
 
-/// The user of a verified token.
-///
-/// # Errors
-/// The name is invalid, or there are too many roles.
+/// Extracts the user from a verified token. Fails if the name is invalid or there are too many
+/// roles.
 pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims, Denial> {
     let reject = |reason: &str| {
         tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
@@ -69,8 +67,8 @@ fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Val
         let usual = [payload.get("roles"), payload.get("groups"), realm_roles(), client_roles()];
         return usual.into_iter().flatten().collect();
     }
-    // Claim names that are URLs contain dots themselves; others are paths, such as
-    // `realm_access.roles`.
+    // Try the claim name literally first, because URLs contain dots. Otherwise treat it as a path,
+    // such as `realm_access.roles`.
     let nested = || {
         let mut parts = claim.strip_prefix("$.").unwrap_or(claim).split('.');
         let first = payload.get(parts.next()?)?;
@@ -79,7 +77,7 @@ fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Val
     payload.get(claim).or_else(nested).into_iter().collect()
 }
 
-/// Sorted, without duplicates.
+/// The user's roles, sorted and without duplicates.
 fn roles(payload: &Payload, settings: &OidcSettings) -> Box<[Box<str>]> {
     let mut roles: Vec<Box<str>> = Vec::new();
     for list in role_claims(payload, settings) {

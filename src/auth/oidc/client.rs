@@ -1,5 +1,5 @@
-//! Requests to the provider: for its keys, and for the user of a login. The calls block, so only
-//! the provider's thread makes them. A panic fails that request only.
+//! HTTP client for the identity provider: fetches its keys and exchanges authorization codes. The
+//! calls block, so they run only on the provider's thread. A panic fails only the current request.
 
 use super::metadata::{Payload, ProviderMetadata};
 use super::{Oidc, ProviderError, TokenError, claims, encoded};
@@ -221,8 +221,8 @@ impl Client {
         )))
     }
 
-    /// Adds what the ID token leaves out. Many providers return names and roles only from the
-    /// UserInfo endpoint, and Keycloak has its roles in the access token only.
+    /// Adds the claims that the ID token lacks. Many providers return names and roles only from the
+    /// UserInfo endpoint, and Keycloak puts roles only in the access token.
     fn add_missing_claims(
         &self,
         payload: &mut Payload,

@@ -44,7 +44,7 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
         Algorithm::ES256 => Kind::Curve(&of::ECDSA_P256_SHA256_FIXED),
         Algorithm::ES384 => Kind::Curve(&of::ECDSA_P384_SHA384_FIXED),
         Algorithm::EdDSA => Kind::Curve(&of::ED25519),
-        // With a shared secret, any verifier could also sign.
+        // HMAC is not supported: with a shared secret, any verifier could also sign tokens.
         Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
             return Err(ErrorKind::InvalidAlgorithm.into());
         }

@@ -12,7 +12,7 @@ pub struct Key {
     id: Option<String>,
     /// The only allowed algorithm, if the provider specifies one.
     algorithm: Option<Algorithm>,
-    /// `None` for RSA.
+    /// The key's elliptic curve; `None` for RSA.
     curve: Option<EllipticCurve>,
     pub decoding: DecodingKey,
 }

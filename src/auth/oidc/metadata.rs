@@ -14,8 +14,8 @@ use serde_json::{Map, Value};
 /// The members of a token's payload.
 pub type Payload = Map<String, Value>;
 
-/// The header parameters that are used. Others are ignored, whatever their type (RFC 7515, 4),
-/// which the library's own header type does not do.
+/// The JWT header parameters that nacre uses. Unlike the library's header type, this one ignores
+/// other parameters of any type (RFC 7515, 4).
 #[derive(Deserialize)]
 struct Header {
     alg: Algorithm,
@@ -27,11 +27,11 @@ struct Header {
 /// The provider's endpoints and keys.
 #[derive(Debug)]
 pub struct ProviderMetadata {
-    /// The exact `iss` value of its tokens.
+    /// The exact `iss` value of the provider's tokens.
     issuer: String,
-    /// Where browsers are sent to log in.
+    /// URL of the authorization endpoint, where browsers log in.
     pub authorization: String,
-    /// Where a code is exchanged for tokens.
+    /// URL of the token endpoint, which exchanges a code for tokens.
     pub token: String,
     pub userinfo: Option<String>,
     /// Whether the client secret is sent in the body of the token request.
@@ -159,7 +159,7 @@ fn has_audience(payload: &Payload, audiences: &[String]) -> bool {
     }
 }
 
-/// A time in a token: seconds, which may have a fraction.
+/// Parses a JWT timestamp in seconds, dropping any fraction.
 fn seconds(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_f64().filter(|at| *at >= 0.0).map(|at| at as u64))
 }
@@ -169,7 +169,7 @@ fn reject_token(reason: &str) -> TokenError {
     TokenError::Denied(Denial::Invalid)
 }
 
-/// Whether a URL uses TLS if the issuer does.
+/// Returns true for an HTTPS URL, and for an HTTP URL if the issuer also uses HTTP.
 fn is_secure_enough(address: &str, issuer: &str) -> bool {
     address.starts_with("https://")
         || address.starts_with("http://") && issuer.starts_with("http://")

@@ -144,7 +144,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
         assert_eq!(check(&provider.sign(&header, &good)), algorithm, "{name}");
         assert_eq!(check(&format!("{}.", unsigned(&header, &good))), algorithm, "{name}, empty");
     }
-    // The public key as a shared secret.
+    // Algorithm confusion: sign with the public key as the HMAC secret.
     let text = unsigned(&json!({ "alg": "HS256", "kid": "one" }), &good);
     let secret = hmac::Key::new(hmac::HMAC_SHA256, provider.pair.public_key().as_ref());
     let forged = URL_SAFE_NO_PAD.encode(hmac::sign(&secret, text.as_bytes()));
@@ -166,7 +166,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
     }
 }
 
-/// Any client can invent key IDs.
+/// Any client can send made-up key IDs, so they must not each trigger a fetch.
 #[test]
 fn fetches_for_unknown_keys_are_rate_limited() {
     let provider = TestProvider::new(settings());

@@ -4,8 +4,8 @@ use proptest::prelude::*;
 const EXPIRES_S: u64 = 1_795_283_426;
 const NOW_S: u64 = EXPIRES_S - 60;
 
-/// A token of `nacos` until [`EXPIRES_S`], signed by Python's `hmac` with a key of the bytes 0, 1,
-/// 2, … of that length.
+/// Pairs of key length and token for the user `nacos`, expiring at [`EXPIRES_S`]. Signed by
+/// Python's `hmac` with the key 0, 1, 2, ….
 const GOLDEN: [(u8, &str); 5] = [
     (
         32,
