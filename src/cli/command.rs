@@ -405,7 +405,7 @@ fn key_value(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Generated from the table of keys, so that it lists only keys that have an effect.
+/// Builds the long help from the key table, so that it lists only keys that have an effect.
 fn long_help() -> String {
     let mut help = String::from(EXAMPLES);
     help.push_str("\nKeys (file, then environment, then command line; later wins):\n");
@@ -522,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn help_names_every_key_and_every_exit_code() {
+    fn help_lists_every_key_and_the_exit_codes() {
         Command::command().debug_assert();
         let help = Command::command().render_long_help().to_string();
         for key in keys::USED {

@@ -80,7 +80,8 @@ fn read(
         sources.file = Some((path, bytes));
     }
     let file = sources.file.as_ref().map(|(path, _)| path.as_path());
-    // Without any file, the working directory may be the home of a Nacos installation.
+    // Without a settings file, also search `./conf`: the working directory may be a Nacos
+    // installation.
     let working = file.is_none().then(|| PathBuf::from("conf"));
     let searched: Vec<_> = directories.iter().cloned().chain(working).collect();
     sources.unread_files = unread::files(&searched, file);
@@ -93,7 +94,7 @@ fn read(
     };
     let mut settings = Settings::read(&sources).map_err(settings_error)?;
     if let Some(failure) = unread {
-        // The file may be in the middle of a write; it is not needed if the settings list the
+        // The member file may be partially written. It is not needed if the settings list the
         // members.
         if settings.cluster.is_none() {
             return Err(failure);
@@ -113,9 +114,6 @@ fn read(
 }
 
 /// The data directory, according to the command line and the environment.
-///
-/// # Errors
-/// Its value is invalid.
 pub fn data_directory(
     command: &Command,
     environment: Vec<(String, String)>,
@@ -211,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn member_list_is_read_next_to_either_file() {
+    fn cluster_conf_is_read_next_to_default_or_explicit_config() {
         let scratch = TempDir::new("members");
         scratch.write("data/conf/cluster.conf", "10.0.0.1\n10.0.0.2\n");
         let failure = scratch.read(&[]).unwrap_err();

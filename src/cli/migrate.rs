@@ -28,7 +28,7 @@ const DEFAULT_TARGET: &str = "http://127.0.0.1:8848";
 /// Maximum size of an exported file, which is read into memory.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Timeout of an import's requests. A deep page of a large table is slow in a database.
+/// Request timeout for imports. Fetching a late page of a large database table is slow.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 const DELETIONS_MAX: usize = 10;
@@ -159,7 +159,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The command was understood and rejected.
+    /// Creates the error for a valid command that was rejected.
     fn rejected(text: impl Into<String>) -> Self {
         Self::Command(CommandError::rejected(text))
     }

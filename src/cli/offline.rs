@@ -97,7 +97,7 @@ pub fn run(
     Ok(ExitCode::from(exit))
 }
 
-/// The values of a repeatable flag, each of which may be a list.
+/// Splits the values of a repeatable flag, each of which may be a list.
 fn split_lists(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_all(value)).map(str::to_owned).collect()
 }
@@ -170,7 +170,8 @@ fn check_directory(path: &Path) -> Result<(), CommandError> {
     )))
 }
 
-/// `kms` loads `nacre.data.kms`. Most tools need no settings, and must work with invalid ones.
+/// Runs a command on a node. `kms` loads `nacre.data.kms` lazily, because most commands need no
+/// settings and must work with invalid ones.
 fn run_node_command(
     tool: &NodeCommand,
     path: &Path,
@@ -288,7 +289,7 @@ fn collect_response(path: &Path, request: &Request) -> Result<(Vec<Value>, Value
     Ok((parts, result))
 }
 
-/// Prints events until the node or the reader of the output ends.
+/// Prints events until the node stops or standard output is closed.
 fn watch_events(path: &Path, selection: EventSelection, as_json: bool) -> ToolResult {
     let mut printer = events::Printer::new(io::stdout(), as_json);
     let result = send_request(path, &Request::Events(selection), &mut printer);

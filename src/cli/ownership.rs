@@ -1,6 +1,7 @@
-//! Gives the files that root creates in a data directory to the directory's owner.
+//! Changes the owner of files that root creates in a data directory to the directory's owner.
 //!
-//! The node runs as that owner, and could not open a store that root has restored or recovered.
+//! The node runs as that user, and could otherwise not open a store that root has restored or
+//! recovered.
 
 use crate::startup::data::{DataDirError, DataDirectory};
 use nacre_api::local_admin::reset::REPLACED;
@@ -16,7 +17,7 @@ use std::path::Path;
 /// The commands create only entries with these prefixes. Others, such as `conf`, keep their owner.
 const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED, LOCK_FILE];
 
-/// The store and backups have no subdirectories.
+/// Maximum recursion depth. The store and backups have no subdirectories.
 const DEPTH_MAX: usize = 2;
 
 /// A data directory that a command has locked. New files are chowned to its owner before it is
@@ -37,7 +38,7 @@ impl Drop for LockedDirectory {
     fn drop(&mut self) {
         if let Err(error) = assign_to_owner(self.path()) {
             let path = self.path().display();
-            // There is nowhere else to report a closed standard error.
+            // Ignore a failed write to standard error: it cannot be reported anywhere.
             let _ = writeln!(
                 std::io::stderr(),
                 "warning: failed to assign new files to the owner of {path}: {error}; run \
@@ -70,7 +71,8 @@ fn assign_entries(directory: &OwnedFd, owner: (Uid, Gid), depth: usize) -> Resul
     Ok(())
 }
 
-/// The owner can create links in the directory, so none is followed and no linked file is changed.
+/// Chowns one entry, recursively. Skips symbolic and hard links, because the directory's owner
+/// could use them to take over other files.
 fn assign(parent: &OwnedFd, name: &CStr, owner: (Uid, Gid), depth: usize) -> Result<()> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match openat(parent, name, flags, Mode::empty()) {

@@ -8,11 +8,11 @@ use std::path::Path;
 /// Longest line that is read, in bytes. Longer than any password.
 const LINE_BYTES_MAX: u64 = 1_024;
 
-/// The character of Ctrl-C when it does not send a signal.
+/// The character that Ctrl-C produces when terminal signals are disabled.
 const INTERRUPT: char = '\u{3}';
 
 /// # Errors
-/// There is no input, or the two entries at a terminal differ.
+/// Reads a new password. At a terminal it must be entered twice.
 pub fn password() -> io::Result<String> {
     let input = io::stdin();
     if !input.is_terminal() {
@@ -62,7 +62,8 @@ fn read_line() -> io::Result<String> {
 fn read_without_echo(prompt: &str) -> io::Result<String> {
     let saved = tcgetattr(io::stdin())?;
     let mut no_echo = saved.clone();
-    // As in getpass(3): if Ctrl-C ended the process here, the terminal would stay without echo.
+    // Disable signals too, as getpass(3) does: otherwise Ctrl-C would leave the terminal without
+    // echo.
     no_echo.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     no_echo.local_modes.insert(LocalModes::ECHONL);
     let _restored = TermiosGuard(saved);

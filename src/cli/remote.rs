@@ -27,7 +27,7 @@ pub fn run(
     exit(context.and_then(|context| nacre_remote::run(tool, &context)))
 }
 
-/// Whether `nacre status` is about remote servers instead of the local data directory.
+/// Returns true if `nacre status` should query remote servers instead of the local node.
 pub fn is_selected(connection: &Connection, command: &Command, environment: &Environment) -> bool {
     let is_set = |name| variable::get(environment, name).is_some();
     let is_local = command.data.is_some() || is_set("NACRE_DATA");
@@ -47,7 +47,7 @@ pub fn status(
 fn exit(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     match result {
         Ok(code) => Ok(code.into()),
-        // The reader has exited, as `head` does.
+        // The reader of the pipe, such as `head`, has exited.
         Err(error @ Error::OutputClosed) => Ok(error.exit_code().into()),
         Err(error) => Err(FatalError::new(error.exit_code(), error.to_string())),
     }
@@ -89,7 +89,7 @@ fn login(
     match (user, password, token) {
         (Some(user), Some(password), _) => Ok(Login::Password { user, password }),
         (_, _, Some(token)) => Ok(Login::Token(token)),
-        // Standard input that is not a terminal may be the content of a config.
+        // Prompt only at a terminal: piped standard input may be the content of a config.
         (Some(user), None, None) if io::stdin().is_terminal() => {
             let password = prompt::existing_password(&user)
                 .map_err(|error| Error::Input(format!("failed to read the password: {error}")))?;

@@ -17,17 +17,17 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-/// A server that takes longer for a request counts as unreachable.
+/// Request timeout. A server that exceeds it is considered unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval of retrying a server that is unreachable at startup.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long `bridge-resolve` waits without any progress of the bridge, and how often it checks.
+/// Timeout of `bridge-resolve` while the bridge makes no progress.
 const RESOLVE_TIMEOUT_MS: u64 = 60_000;
 const RESOLVE_POLL: Duration = Duration::from_millis(100);
 
-/// The state file with the addresses that the old server's name had.
+/// The state file that stores the last resolved addresses of the old server.
 const OLD_ADDRESSES: &str = "old-addresses.json";
 
 /// What to keep equal.
@@ -206,7 +206,8 @@ fn connect(
     let login = command.servers.old_login(environment)?;
     let (new_id, new) = wait_for(&command.servers.to, &command.servers.new_login(environment)?)?;
     let is_new = |id| new_id.is_some() && id == new_id;
-    // Without a login first: the new server may reject the old server's user.
+    // Probe without credentials first: if the name now points to the new server, that server may
+    // reject the old server's user.
     if !is_new(wait_for(&command.source, &Login::None)?.0) {
         let (_, old) = wait_for(&command.source, &login)?;
         if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {
@@ -224,7 +225,7 @@ fn connect(
         }
         Err(error) if !error.is_retryable() => Err(error.into()),
         _ if command.dry_run || command.once => Err(same_server_error()),
-        // The old server is gone; its copies stay until their clients have registered again.
+        // The old server is gone. Its mirrored instances are kept until their clients re-register.
         _ => Ok([wait_for(&command.source, &login)?.1, new]),
     }
 }
