@@ -1,7 +1,7 @@
 //! CNAME responses, for services whose instances have only host names.
 //!
-//! The addresses of a target in this zone follow the CNAME (RFC 1034 4.3.2). A second alias is left
-//! to the resolver, so a loop costs nothing here.
+//! If the target is in this zone, its address records follow the CNAME (RFC 1034 4.3.2). Longer
+//! CNAME chains are left to the resolver, so loops are harmless.
 
 use super::cache::NameState;
 use super::limits::{ALIAS_TARGETS_MAX, LOOKUP_TIMEOUT, TTL_MAX_S};
@@ -15,7 +15,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::with_timeout;
 use std::net::IpAddr;
 
-/// Bytes of a CNAME record before its target.
+/// Offset of the target name within a CNAME record.
 const TARGET_OFFSET: usize = 12;
 
 pub(super) struct Alias {
@@ -24,7 +24,7 @@ pub(super) struct Alias {
 }
 
 impl Dns {
-    /// Chooses an instance by weight. The service must have one.
+    /// Picks the CNAME target by instance weight. `records` must not be empty.
     pub(super) fn alias(&self, records: &Records) -> Alias {
         let server = records.servers.shuffled(self.random()).next().expect("an instance");
         Alias { target: server.target.clone(), ttl_s: self.ttl_s(records) }

@@ -42,7 +42,7 @@ pub enum NameState {
     },
     /// Several services map to this name.
     Ambiguous,
-    /// The shard rejected the lookup: the node has just started, or is too busy.
+    /// The shard rejected the lookup, because the node has just started or is overloaded.
     Failed,
 }
 
@@ -54,7 +54,7 @@ struct Entry {
     /// Number of refreshes since the name was last queried.
     idle_refreshes: u8,
     waiters: Vec<Waker>,
-    /// Cancelled on drop.
+    /// The task that keeps this entry up to date. Cancelled on drop.
     _task: Task<()>,
 }
 
@@ -62,7 +62,7 @@ struct Entry {
 struct Names {
     entries: Slab<Entry>,
     by_key: HashMap<Box<[u8]>, u32, RandomState>,
-    /// The clock hand: where the search for an entry to evict continues.
+    /// Clock hand: the index at which the next eviction scan resumes.
     hand: u32,
 }
 
@@ -147,7 +147,8 @@ impl NameCache {
         with_timeout(LOOKUP_TIMEOUT, resolved).await;
     }
 
-    /// The task of a name: looks it up, watches its service, and refreshes it until it is idle.
+    /// Maintains one cache entry: looks up the name, watches its service, and refreshes it until it
+    /// is idle.
     async fn maintain(&self, index: u32, label: Label) {
         // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
@@ -257,7 +258,7 @@ impl NameCache {
         waiters.into_iter().for_each(Waker::wake);
     }
 
-    /// Whether a name has not been queried for a while. Called at each refresh.
+    /// Counts a refresh, and returns true if the name has not been queried for too many refreshes.
     fn is_idle(&self, at: u32) -> bool {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return true };
@@ -320,7 +321,8 @@ impl Names {
     }
 }
 
-/// `None` if the list cannot be parsed, which should never happen.
+/// Parses a view into DNS records. Returns `None` if the list is malformed, which should never
+/// happen.
 async fn parse_records(view: Arc<View>) -> Option<Records> {
     let (list, revision) = (view.body(&Filter::all()), view.revision);
     let read = match list.len() <= INLINE_PARSE_BYTES_MAX {

@@ -22,7 +22,7 @@ pub async fn resolve(
     let id = (dns.random() as u16).to_be_bytes();
     request[..2].copy_from_slice(&id);
     if let Some(at) = edns_at.filter(|_| transport == Transport::Udp) {
-        // The response must fit in our datagram.
+        // Cap the EDNS payload size, so that the response fits in our datagram.
         let bytes = u16::from_be_bytes([query[at], query[at + 1]]).min(DATAGRAM_BYTES_MAX as u16);
         request[at..at + 2].copy_from_slice(&bytes.to_be_bytes());
     }

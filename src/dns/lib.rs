@@ -99,7 +99,8 @@ pub struct Dns {
     secret: RandomState,
     random_count: Cell<u64>,
     deferred: Cell<usize>,
-    /// The current second, and the REFUSED responses to disallowed clients in it.
+    /// Rate limiter state: the current second, and the number of REFUSED responses to disallowed
+    /// clients in that second.
     refused: Cell<(u64, u32)>,
 }
 
@@ -165,7 +166,7 @@ impl Dns {
         count <= REFUSED_PER_SECOND_MAX
     }
 
-    /// Responds to a query from the cache. `has_waited`: it is the retry after [`Step::Wait`].
+    /// Responds to a query from the cache. `has_waited` is true on the retry after [`Step::Wait`].
     pub fn respond(
         &self,
         (packet, from): (&[u8], IpAddr),

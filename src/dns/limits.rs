@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The longest UDP response, bytes: it fits one packet on every usual path. A longer one is
-/// truncated, and the client retries over TCP.
+/// Maximum UDP response size, chosen to fit in one packet on common network paths. Longer responses
+/// are truncated, and the client retries over TCP.
 pub const DATAGRAM_BYTES_MAX: usize = 1_232;
 
 /// The longest UDP response to a client without EDNS (RFC 1035 2.3.4).
@@ -15,7 +15,7 @@ pub const QUERY_BYTES_MAX: usize = 1_232;
 /// The longest TCP response, bytes. A longer list is cut to a subset, chosen by weight.
 pub const STREAM_BYTES_MAX: usize = 65_535;
 
-/// Datagrams read before other tasks of the core may run.
+/// Maximum datagrams read before yielding to the core's other tasks.
 pub const DATAGRAM_BATCH_MAX: usize = 64;
 
 /// Connections per core. Further ones are closed immediately.
@@ -27,18 +27,18 @@ pub const QUERIES_PER_CONNECTION_MAX: usize = 10_000;
 /// Timeout for receiving a whole query, or for writing a response.
 pub const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Cached names per core. A further one evicts one that was not queried recently. Each occupies a
-/// shard call ([`nacre_node::reactor::limits::CALLS_IN_FLIGHT_MAX`]).
+/// Maximum cached names per core. When the cache is full, a name without recent queries is evicted.
+/// Each name occupies one shard call ([`nacre_node::reactor::limits::CALLS_IN_FLIGHT_MAX`]).
 pub const NAMES_MAX: usize = 4_096;
 
-/// Entries that are inspected to find one to evict.
+/// Maximum entries scanned per eviction.
 pub const EVICTION_PROBES_MAX: usize = 64;
 
 /// Queries per core that wait for a lookup or for an upstream server. Further ones fail.
 pub const DEFERRED_MAX: usize = 1_024;
 
-/// The CNAME targets of one service that a query waits for. Further ones get their addresses once
-/// they are cached.
+/// Maximum CNAME targets per service whose lookup a query waits for. Addresses of further targets
+/// are returned once they are cached.
 pub const ALIAS_TARGETS_MAX: usize = 16;
 
 /// How long a query waits for a lookup.
@@ -47,13 +47,13 @@ pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default timeout of an upstream server, after which the next one is queried.
 pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Upstream servers, for names outside the zone.
+/// Maximum number of upstream servers.
 pub const UPSTREAMS_MAX: usize = 3;
 
 /// REFUSED datagrams per second and core to disallowed clients; further queries are dropped.
 pub const REFUSED_PER_SECOND_MAX: u32 = 100;
 
-/// How often a cached name is looked up again: another service may have the same label.
+/// Interval at which a cached name is looked up again, to detect a new service with the same label.
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A name is evicted after this many refreshes without a query.
@@ -65,8 +65,8 @@ pub const ABSENT_MS: u64 = 1_000;
 /// How long a failed lookup is cached, ms.
 pub const FAILED_MS: u64 = 100;
 
-/// Bounds of a record's TTL, seconds. Within them it is a tenth of the time since the service
-/// changed.
+/// Minimum record TTL, in seconds. The TTL is a tenth of the time since the service changed,
+/// clamped to this value and [`TTL_MAX_S`].
 pub const TTL_MIN_S: u32 = 1;
 pub const TTL_MAX_S: u32 = 30;
 

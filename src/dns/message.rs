@@ -40,12 +40,12 @@ impl Name {
         Reader { bytes: wire, at: 0 }.name()
     }
 
-    /// Labels with their lengths, and the empty label at the end.
+    /// Returns the name in wire format: length-prefixed labels, ending with the empty root label.
     pub fn wire(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
     }
 
-    /// The labels without the last, empty one.
+    /// Iterates over the labels, excluding the root label.
     pub fn labels(&self) -> impl Iterator<Item = &[u8]> {
         labels(self.wire())
     }
@@ -64,7 +64,7 @@ pub fn labels(mut wire: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// The client's EDNS parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edns {
-    /// The longest UDP response that it accepts.
+    /// The maximum UDP response size that the client accepts.
     pub bytes_max: u16,
     /// The offset of `bytes_max` in the query.
     pub bytes_max_at: usize,
@@ -77,7 +77,8 @@ pub struct Edns {
 #[derive(Debug, Clone)]
 pub struct Query<'a> {
     pub header: Header,
-    /// Name, type and class as they were sent: clients compare even the case of letters.
+    /// The raw question section. Responses echo it unchanged, because clients also compare letter
+    /// case.
     pub question: &'a [u8],
     pub name: Name,
     pub kind: u16,
@@ -94,9 +95,9 @@ pub struct Header {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParseError {
-    /// Gets no response: it is not DNS, or is itself a response.
+    /// Send no response: the message is not DNS, or is itself a response.
     Ignore,
-    /// The error response has an OPT record if the message has one (RFC 6891 7).
+    /// Send an error response, with an OPT record if the message has one (RFC 6891 7).
     Respond(Header, Rcode, Option<Edns>),
 }
 
@@ -120,7 +121,8 @@ impl<'a> Reader<'a> {
         self.take(2).map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]))
     }
 
-    /// Reads a name without compression pointers: there is nothing before it to point to.
+    /// Reads an uncompressed name. The question name comes first, so it cannot contain compression
+    /// pointers.
     fn name(&mut self) -> Option<Name> {
         let mut name = Name { bytes: [0; NAME_BYTES_MAX], len: 0 };
         loop {
@@ -308,12 +310,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn fuzz_any_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
+        fn parse_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
             let _ = parse(&bytes);
         }
 
         #[test]
-        fn fuzz_changed_queries(
+        fn mutated_queries_fail_or_yield_a_valid_name(
             changes in proptest::collection::vec((0..GOLDEN.len(), any::<u8>()), 1..6),
         ) {
             let mut bytes = GOLDEN.to_vec();

@@ -11,7 +11,7 @@ const WEIGHT_SCALE: f64 = 100.0;
 /// The records of a service: its healthy instances with a weight above 0.
 #[derive(Debug, Default, PartialEq)]
 pub struct Records {
-    /// When the service changed, Unix ms: its revision.
+    /// The service's revision, which is the time of its last change in Unix ms.
     pub changed_ms: u64,
     pub v4: Weighted<[u8; 4]>,
     pub v6: Weighted<[u8; 16]>,
@@ -34,7 +34,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// Writes the whole name.
+    /// Writes the target's fully qualified name in wire format.
     pub fn write(&self, zone: &Zone, mut push: impl FnMut(u8)) {
         match self {
             Target::Address(ip) => {
@@ -141,14 +141,13 @@ impl Records {
         self.v4.is_empty() && self.v6.is_empty() && !self.servers.is_empty()
     }
 
-    /// Whether there is no record of any type.
     pub fn is_empty(&self) -> bool {
         self.v4.is_empty() && self.v6.is_empty() && self.servers.is_empty()
     }
 }
 
-/// Instances may be registered with the name of their host. Text of only digits and dots is a
-/// malformed address, such as `127.000.0.010`.
+/// Parses an instance address as a host name. Rejects strings of only digits and dots, such as
+/// `127.000.0.010`, which are malformed IP addresses.
 fn host_name(text: &str) -> Option<Target> {
     let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     encode_name(text).filter(|_| !is_numeric).map(|wire| Target::Host(wire.into()))

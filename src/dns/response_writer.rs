@@ -14,7 +14,6 @@ const TYPE_OPT: u16 = 41;
 const OPTION_ERROR: u16 = 15;
 pub const CLASS_IN: u16 = 1;
 
-/// Record types.
 pub const TYPE_A: u16 = 1;
 pub const TYPE_NS: u16 = 2;
 pub const TYPE_CNAME: u16 = 5;
@@ -56,7 +55,7 @@ pub enum Section {
 pub struct ResponseWriter<'a> {
     out: &'a mut [u8],
     len: usize,
-    /// Where records must end, to leave space for the OPT record.
+    /// The offset at which records must end, to leave space for the OPT record.
     end: usize,
     flags: u16,
     edns: Option<Edns>,

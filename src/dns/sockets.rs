@@ -10,7 +10,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
-/// Connections that may wait to be accepted on one core.
+/// The TCP listen backlog of each core.
 const BACKLOG: i32 = 128;
 
 /// The UDP receive buffer of one core, for a burst of a few thousand queries. The kernel may allow
@@ -37,7 +37,7 @@ impl Sockets {
         for address in addresses {
             let failed = |source| ListenError { address: *address, source };
             let udp = socket(*address, SocketType::DGRAM, true).map_err(failed)?;
-            // Larger than the default; if this fails, long bursts lose some queries.
+            // Best effort: with the smaller default buffer, long bursts lose some queries.
             let _ = sockopt::set_socket_recv_buffer_size(&udp, RECEIVE_BUFFER_BYTES);
             let tcp = socket(*address, SocketType::STREAM, true).map_err(failed)?;
             listen(&tcp, BACKLOG).map_err(|error| failed(error.into()))?;
@@ -69,8 +69,8 @@ fn log(result: io::Result<()>) {
     }
 }
 
-/// Fails if another program has the UDP port, which the cores' sockets might otherwise join. Other
-/// nodes are excluded by the reservation of the TCP port.
+/// Fails if another program has bound the UDP port; the cores' sockets might otherwise share it.
+/// The TCP port reservation already excludes other nacre nodes.
 pub fn check_udp_free(address: SocketAddr) -> io::Result<()> {
     socket(address, SocketType::DGRAM, false).map(drop)
 }
@@ -79,7 +79,8 @@ fn socket(address: SocketAddr, kind: SocketType, is_shared: bool) -> io::Result<
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(family, kind, flags, None)?;
-    // Connections of the last run may be in TIME_WAIT. Over UDP this would share the port.
+    // Set SO_REUSEADDR for TCP, whose connections from the last run may be in TIME_WAIT. For UDP it
+    // would share the port.
     sockopt::set_socket_reuseaddr(&socket, kind == SocketType::STREAM)?;
     if is_shared {
         sockopt::set_socket_reuseport(&socket, true)?;

@@ -16,7 +16,8 @@ use std::time::Duration;
 /// Pause after a failed accept, which is usually caused by a lack of descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Accepts connections as long as the core runs. `open` counts those of all listeners.
+/// Accepts connections as long as the core runs. `open` counts the open connections of all
+/// listeners.
 pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -> io::Result<()> {
     let listener = Pollable::new(listener)?;
     loop {

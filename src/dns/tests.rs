@@ -47,7 +47,8 @@ fn query(name: &str, kind: u16) -> Vec<u8> {
     bytes
 }
 
-/// The UDP response. `Err` has the name that needs a lookup, or `None` if the query is dropped.
+/// Returns the UDP response. `Err` holds the name that needs a lookup, or `None` if the query is
+/// dropped.
 fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
@@ -90,7 +91,7 @@ fn disallowed_clients_get_short_rate_limited_refusals() {
     let refused = (0..10 * REFUSED_PER_SECOND_MAX)
         .filter_map(|_| respond_udp(&dns, &request, "192.0.2.1").ok())
         .inspect(|response| assert!(response.len() <= request.len()));
-    // The second may change meanwhile.
+    // The rate limiter's one-second window may roll over during the loop.
     assert!((1..=3 * REFUSED_PER_SECOND_MAX as usize).contains(&refused.count()));
     assert_eq!(
         outcome(&respond_udp(&dns, &request, "127.0.0.1").unwrap()).0,
@@ -162,9 +163,8 @@ fn absent_names_are_evicted_when_the_cache_is_full() {
 }
 
 proptest! {
-    /// Any input gets a response that fits the buffer, or none.
     #[test]
-    fn fuzz_responses(
+    fn responses_to_arbitrary_input_fit_the_buffer(
         bytes in proptest::collection::vec(any::<u8>(), 0..400),
         is_dns in any::<bool>(),
     ) {

@@ -9,8 +9,8 @@
 //! | four numbers up to 255 | an IPv4 address, as SRV records name them |
 //! | four times eight hexadecimal digits | an IPv6 address |
 //!
-//! The number of labels decides, so no name is ambiguous. See [`nacre_shards::naming::labels`] for
-//! how a service name becomes a label.
+//! The label count determines the form of a name, so no name is ambiguous. See
+//! [`nacre_shards::naming::labels`] for how a service name becomes a label.
 
 use super::message::{NAME_BYTES_MAX, Name, labels};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
@@ -23,7 +23,7 @@ const PUBLIC: &[u8] = b"public";
 /// The domain suffix of service names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
-    /// In wire format and lower case.
+    /// The zone name in wire format, in lower case.
     wire: Box<[u8]>,
     /// The group and the namespace of names that specify none.
     defaults: [Cow<'static, [u8]>; 2],
@@ -46,7 +46,7 @@ pub struct ServiceQuery {
     pub label: Label,
     /// The name has an SRV prefix, so it has only SRV records.
     pub srv_only: bool,
-    /// It may be a parent of address names.
+    /// Whether the name could be the parent of a name that encodes an IP address.
     pub has_addresses_below: bool,
 }
 
@@ -55,7 +55,7 @@ pub struct ServiceQuery {
 pub struct Label {
     bytes: [u8; 3 * (LABEL_BYTES_MAX + 1)],
     len: u8,
-    /// How many of the three labels the query had.
+    /// Number of labels in the query name before the defaults were applied: 1 to 3.
     pub label_count: u8,
 }
 
@@ -89,7 +89,6 @@ impl Label {
         self
     }
 
-    /// The whole key, for comparisons.
     pub fn key(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
     }
@@ -113,7 +112,7 @@ impl Zone {
     /// Reads a domain such as `nacos` or `nacos.example.com`.
     pub fn parse(text: &str) -> Option<Self> {
         let wire = encode_name(text).filter(|_| !text.contains('_'))?;
-        // Leaves space for an address before the zone.
+        // The 128-byte limit leaves space for an encoded address before the zone name.
         let defaults = [DEFAULT_GROUP, PUBLIC].map(Cow::Borrowed);
         (wire.len() <= 128).then(|| Self { wire: wire.into(), defaults })
     }
@@ -130,7 +129,8 @@ impl Zone {
         &self.wire
     }
 
-    /// Bytes of the name before the zone; `None` if it does not end with the zone.
+    /// Returns the length of the name's prefix before the zone, or `None` if the name is outside
+    /// the zone.
     pub fn prefix_len(&self, name: &Name) -> Option<usize> {
         let wire = name.wire();
         let at = wire.len().checked_sub(self.wire.len())?;
@@ -337,7 +337,7 @@ mod tests {
         }
 
         #[test]
-        fn fuzz_any_labels(labels in proptest::collection::vec(
+        fn classify_never_panics_on_arbitrary_labels(labels in proptest::collection::vec(
             proptest::collection::vec(any::<u8>(), 1..64), 0..4,
         )) {
             let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();

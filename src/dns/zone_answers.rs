@@ -17,7 +17,7 @@ use std::ops::ControlFlow::{Break, Continue};
 /// The offset of the question's name in every response.
 pub(super) const QNAME_OFFSET: usize = 12;
 
-/// Bytes of an SRV record before its target.
+/// Offset of the target name within an SRV record.
 const TARGET_OFFSET: usize = 18;
 
 /// SOA timers that only secondary servers use, seconds.
@@ -130,7 +130,8 @@ impl Dns {
         }
     }
 
-    /// The label with the configured spelling of its namespace; `None` if that is not served.
+    /// Returns the label with its namespace spelled as configured, or `None` if the namespace is
+    /// not served.
     pub(super) fn served_label(&self, label: &Label) -> Option<Label> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
@@ -139,7 +140,8 @@ impl Dns {
         self.settings.namespace(namespace).map(|namespace| label.with_namespace(namespace))
     }
 
-    /// Whether this is `namespace` or `group.namespace`, with a namespace that is served.
+    /// Returns true if the name has the form `namespace` or `group.namespace` for a served
+    /// namespace.
     fn ends_with_namespace(&self, label: &Label) -> bool {
         let last = label.parts().map(|parts| parts[usize::from(label.label_count) - 1]);
         last.is_some_and(|last| self.settings.namespace(last).is_some())
@@ -176,7 +178,7 @@ impl Dns {
                     TYPE_A => self.write_ips(&mut response, &records.v4, ttl_s),
                     TYPE_AAAA => self.write_ips(&mut response, &records.v6, ttl_s),
                     TYPE_SRV => self.write_servers(&mut response, &records.servers, ttl_s),
-                    // One type is enough (RFC 8482).
+                    // An ANY query may be answered with a single record type (RFC 8482).
                     TYPE_ANY if records.v4.is_empty() => {
                         self.write_ips(&mut response, &records.v6, ttl_s)
                     }
@@ -192,7 +194,8 @@ impl Dns {
         }
     }
 
-    /// A tenth of the time since the service changed, so that volatile services are cached briefly.
+    /// Returns the configured TTL, or else a tenth of the time since the service changed, so that
+    /// volatile services are cached briefly.
     pub(super) fn ttl_s(&self, records: &Records) -> u32 {
         if let Some(ttl_s) = self.settings.ttl_s {
             return ttl_s;
@@ -201,7 +204,7 @@ impl Dns {
         u32::try_from(age_ms / 10_000).unwrap_or(TTL_MAX_S).clamp(TTL_MIN_S, TTL_MAX_S)
     }
 
-    /// Returns whether all fit.
+    /// Writes address records. Returns whether all of them fit.
     fn write_ips<const N: usize>(
         &self,
         response: &mut ResponseWriter<'_>,
@@ -238,7 +241,7 @@ impl Dns {
             let fits = match target {
                 // Compression pointers have 14 bits.
                 _ if target_at > 0x3fff => false,
-                // Instances on the same host are adjacent.
+                // Skip duplicate addresses; instances on the same host are adjacent.
                 _ if last.replace(target) == Some(target) => true,
                 Target::Address(IpAddr::V4(ip)) => {
                     write_ip(response, Section::Additional, target_at, TTL_MAX_S, &ip.octets())
@@ -289,7 +292,8 @@ impl Dns {
         });
     }
 
-    /// Its MINIMUM field is the negative TTL, and the record itself has the same TTL (RFC 2308 5).
+    /// Writes the SOA record. For a negative response, its MINIMUM field and its own TTL are both
+    /// the negative TTL (RFC 2308 5).
     fn write_soa(
         &self,
         query: &Query<'_>,
