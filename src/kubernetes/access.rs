@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 /// Where Kubernetes mounts a pod's token and CA certificate.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The source of the connection settings. It is read again while the node runs.
+/// The source of the API server's connection settings, which are reloaded at run time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiAccess {
     /// `https://host:port`, without a trailing slash.
     pub server: String,
-    /// `None` in a pod.
+    /// Path of the kubeconfig, or `None` to use the pod's service account.
     kubeconfig: Option<PathBuf>,
 }
 
@@ -76,8 +76,8 @@ impl ApiAccess {
         Ok(Self { server, kubeconfig: Some(path.to_owned()) })
     }
 
-    /// Reads the current settings. The server must not change: objects that another cluster lacks
-    /// would appear deleted.
+    /// Reloads the connection settings. Fails if the server has changed, because objects that the
+    /// other cluster lacks would appear deleted.
     pub(super) fn load(&self) -> Result<Config, AccessError> {
         let context = match &self.kubeconfig {
             Some(path) => Context::current(Kubeconfig::read_from(path)?)?,
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_options_are_absent() {
+    fn empty_kubeconfig_options_are_treated_as_unset() {
         let config = load(r#"server: "https://k", tls-server-name: """#, r#"as: """#).unwrap();
         assert_eq!((config.tls_server_name, config.auth_info.impersonate), (None, None));
     }
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_finds_the_server_in_its_environment() {
+    fn server_address_is_read_from_pod_environment() {
         let server = |host: &str, port: &str| {
             let variables = [("KUBERNETES_SERVICE_HOST", host), ("KUBERNETES_SERVICE_PORT", port)];
             let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));

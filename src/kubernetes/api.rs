@@ -1,4 +1,5 @@
-//! Blocking requests for the reconciler threads. They run on the runtime's thread.
+//! Blocking API server client for the reconciler threads. The requests run on the tokio runtime's
+//! thread.
 //!
 //! Objects are JSON values, so fields that this version does not know survive a write.
 
@@ -22,7 +23,7 @@ pub struct Api {
 type Result<T> = std::result::Result<T, ApiError>;
 
 impl Api {
-    /// `None` if the object does not exist.
+    /// Fetches an object. Returns `None` if it does not exist.
     pub fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Value>> {
         unless_not_found(self.send(collection(kind, namespace).get(name, &GetParams::default())))
     }
@@ -48,8 +49,8 @@ impl Api {
         self.send(collection.replace_subresource("status", name(object), &params, body(object)))
     }
 
-    /// Fails with 409 unless this UID and resource version are current. An absent object is no
-    /// error.
+    /// Deletes an object. Fails with 409 if its UID or resource version is outdated; succeeds if it
+    /// does not exist.
     pub fn delete(&self, kind: Kind, metadata: &Metadata) -> Result<()> {
         let preconditions = Some(Preconditions {
             uid: Some(metadata.uid.clone()),

@@ -19,7 +19,7 @@ impl ApiError {
         Self { status: 0, text: text.into() }
     }
 
-    /// The body is a `Status`, or any text from a proxy.
+    /// Creates an error from a response body: a Kubernetes `Status`, or plain text from a proxy.
     pub fn from_response(status: u16, body: &[u8]) -> Self {
         let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
         let text = parsed["message"].as_str().map_or(String::from_utf8_lossy(body), Into::into);

@@ -1,7 +1,8 @@
-//! The durable baseline of a `DynamicConfiguration`: what both sides last had in common.
+//! The durable baseline of a `DynamicConfiguration`: the last state that both sides agreed on.
 //!
-//! It is stored in Kubernetes, so it outlives nacre's data, and in a Secret of its own, because the
-//! resource's schema drops unknown status fields. README.md documents the format.
+//! The baseline is stored in Kubernetes, so it survives the loss of nacre's data. It has its own
+//! Secret, because the resource's schema drops unknown status fields. README.md documents the
+//! format.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -26,7 +27,8 @@ pub const SECRET_PREFIX: &str = "nacre-baseline-";
 const SECRET_KEY: &str = "baseline.json.gz";
 const FORMAT_VERSION: u32 = 1;
 
-/// Matches no cluster. A baseline with this id permits no overwrite and no deletion.
+/// A cluster ID that matches no cluster. A baseline with this ID permits no overwrite and no
+/// deletion.
 const UNKNOWN_CLUSTER: ClusterId = ClusterId(0);
 
 /// The sync state of one key.
@@ -52,7 +54,7 @@ struct Document {
     /// The writer's nacre cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     writer: Option<ClusterId>,
-    /// The writer's process and its applied Raft index.
+    /// The session ID of the writing process; `applied` is its applied Raft index.
     session: u32,
     applied: u64,
     records: Vec<(ConfigId, Record)>,
@@ -77,8 +79,8 @@ impl Record {
         Self { baseline, source: None, synced_ms: 0, paused: false }
     }
 
-    /// The record of a key that passes from one resource to another. As after a restore, it permits
-    /// no overwrite and no deletion.
+    /// Returns the record for a key that moves to another resource. As after a restore, the record
+    /// permits no overwrite and no deletion.
     pub fn handed_over(&self) -> Self {
         Self::new(UNKNOWN_CLUSTER, self.baseline.digest.clone())
     }
@@ -177,8 +179,9 @@ impl Document {
         }
     }
 
-    /// The records as they apply to this node. A data directory that was rolled back to a disk
-    /// snapshot keeps its cluster id, but its log ends before the index that the baseline recorded.
+    /// Returns the records, invalidated if this node's data was rolled back. A data directory
+    /// restored from a disk snapshot keeps its cluster ID, but its log ends before the index in the
+    /// baseline.
     fn into_records(self, namespace: &str, position: &LogPosition) -> Records {
         if self.namespace != namespace {
             return Records::new();
@@ -191,8 +194,8 @@ impl Document {
     }
 }
 
-/// Keys that the status lists were synced before, by `nacos-controller` or by a nacre cluster that
-/// left no baseline.
+/// Builds records from the resource's status, which lists keys that were synced by
+/// `nacos-controller` or by a nacre cluster that left no baseline.
 fn from_status(resource: &Configuration) -> Records {
     if resource.status.nacos_server_status.namespace != resource.spec.nacos_server.namespace {
         return Records::new();

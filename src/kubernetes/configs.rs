@@ -1,5 +1,5 @@
-//! The nacre configs that belong to Kubernetes objects, identified by their groups. Only the table
-//! slots that were replaced are scanned again.
+//! Tracks the nacre configs that mirror Kubernetes objects, identified by their group names. Only
+//! table slots that have been replaced are rescanned.
 
 use super::configurations::{md5, object_of};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
@@ -31,9 +31,9 @@ pub struct ConfigTracker {
     scanned_slots: Vec<Arc<Slot>>,
     /// The MD5 of each config, by slot, namespace and ID.
     digests: BTreeMap<(u32, String, ConfigId), String>,
-    /// The namespaces that [`ConfigTracker::get`] has read since the last scan, by slot. It may
-    /// have returned a state that no scan sees, such as a config that was deleted right after its
-    /// sync.
+    /// The namespaces that [`ConfigTracker::get`] has read since the last scan, by slot. Such a
+    /// read may have seen a transient state that no scan sees, such as a config deleted right after
+    /// its sync.
     read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
 }
 
@@ -49,7 +49,7 @@ impl ConfigTracker {
         Self { tables, namespaces, scanned_slots: Vec::new(), digests: BTreeMap::new(), read_since }
     }
 
-    /// Scans for changes, and returns the namespaces that have some.
+    /// Scans for changes, and returns the namespaces that changed.
     pub fn scan(&mut self) -> BTreeSet<String> {
         let (mut changed, mut read_since) = (BTreeSet::new(), self.read_since.take());
         for number in 0..SLOTS {
@@ -100,7 +100,8 @@ impl ConfigTracker {
     }
 }
 
-/// Publishes content, or deletes the config, on the condition that it is still `current`.
+/// Builds a call that publishes `content`, or deletes the config if it is `None`, provided that the
+/// config still equals `current`.
 pub fn conditional_write(
     namespace: &str,
     id: &ConfigId,
@@ -120,10 +121,11 @@ pub fn conditional_write(
     Call::Config(message::config::Call::Batch { batch, source: author() })
 }
 
-/// Publishes content unless the config exists and is no longer `current`.
+/// Builds a compare-and-swap publish, which fails if the config exists and differs from `current`.
 pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<&Config>) -> Call {
     let mut request = update_request(namespace, id, content, current);
-    // Any MD5 matches an absent config, and that of empty content matches no existing one.
+    // If no config is expected, use the MD5 of empty content: any MD5 matches an absent config, but
+    // this one matches no existing config.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
     Call::Config(message::config::Call::Publish { request, source: author() })
 }

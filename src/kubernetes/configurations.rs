@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub const SUCCEED: &str = "succeed";
 pub const FAILED: &str = "failed";
 
-/// The status of one config, as that controller writes it.
+/// The sync status of one config, in the format of `nacos-controller`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SyncStatus {
@@ -23,7 +23,7 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
 }
 
-/// The group of an object's configs.
+/// Returns the config group that mirrors a ConfigMap or Secret.
 pub fn group(kind: Kind, name: &str) -> String {
     match kind {
         Kind::Secret => format!("secret.{name}"),
@@ -31,7 +31,7 @@ pub fn group(kind: Kind, name: &str) -> String {
     }
 }
 
-/// The object of a group.
+/// Returns the kind and name of the object that a config group mirrors.
 pub fn object_of(group: &str) -> Option<(Kind, &str)> {
     let (kind, name) = group.split_once('.')?;
     match kind {
@@ -43,7 +43,7 @@ pub fn object_of(group: &str) -> Option<(Kind, &str)> {
 
 impl Configuration {
     /// # Errors
-    /// A message for its status.
+    /// Validates the resource. The error is the message for the resource's status.
     pub fn check(&self, namespace: &str) -> Result<(), String> {
         if let Some(error) = &self.parse_error {
             return Err(error.clone());
@@ -87,8 +87,8 @@ impl Configuration {
             || refs.iter().any(|reference| reference.name == name && is_kind(&reference.kind))
     }
 
-    /// Whether this resource syncs the objects that `other` covers as well: explicit references
-    /// come first, then the lower name.
+    /// Returns true if this resource takes precedence over `other` for objects that both cover:
+    /// explicit references win, then the lower name.
     pub fn precedes(&self, other: &Self) -> bool {
         let rank = |it: &Self| (it.spec.object_refs.is_empty(), it.metadata.name.clone());
         !self.metadata.is_terminating()
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_name_their_object() {
+    fn group_name_round_trips_to_kind_and_object_name() {
         for (kind, name, text) in
             [(Kind::ConfigMap, "a.b", "configmap.a.b"), (Kind::Secret, "c", "secret.c")]
         {

@@ -1,5 +1,5 @@
-//! The path of every request to the API server: current credentials, a deadline, a size limit,
-//! `Retry-After`, and panic isolation.
+//! Sends every request to the API server, with current credentials, a deadline, a size limit,
+//! `Retry-After` handling and panic isolation.
 
 use super::access::ApiAccess;
 use super::api_error::{ApiError, with_causes};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-/// The name of all isolated operations of this module.
+/// The component name under which isolated panics are reported.
 pub const COMPONENT: &str = "kubernetes";
 
 pub struct Connection {
@@ -37,13 +37,13 @@ impl Connection {
         Self { server, epoch, clients, not_before_ms: AtomicU64::new(0) }
     }
 
-    /// The body of a successful response.
+    /// Sends a request and returns the body of the successful response.
     pub async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
         let fetch = |client| async move { self.read(self.send(client, request).await?).await };
         self.guarded(REQUEST_TIMEOUT, fetch).await
     }
 
-    /// Starts a watch. `kube`'s watcher has the timeout for its events.
+    /// Starts a watch. The idle timeout between events is enforced by `kube`'s watcher.
     pub async fn open_watch(&self, request: Request<Body>) -> Result<Body, ApiError> {
         self.guarded(WATCH_START_TIMEOUT, |client| self.send(client, request)).await
     }
@@ -63,7 +63,7 @@ impl Connection {
             result.map_err(|_| self.error(&format!("no response within {deadline:?}")))?
         });
         let result = result.await.unwrap_or_else(|panicked| Err(panicked.into()));
-        // A holder of the lock is reloading already.
+        // If the lock is held, another request is already reloading the client.
         if let (Err(error), Ok(mut clients)) = (&result, self.clients.try_lock()) {
             match error.status {
                 0 => clients.discard_connections(),
@@ -97,7 +97,7 @@ impl Connection {
     }
 }
 
-/// The delay that an overloaded or unavailable server demands.
+/// Returns the `Retry-After` delay of a 429 or 503 response.
 fn retry_after_seconds(response: &Response<Body>) -> Option<u64> {
     let statuses = [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE];
     let header =

@@ -10,7 +10,7 @@ pub struct SyncCounters {
     pub events: SharedCounter,
     /// Failed list and watch requests.
     pub failures: SharedCounter,
-    /// Services that were reconciled in nacre, and in Kubernetes.
+    /// Services reconciled into nacre; `exported` counts those reconciled into Kubernetes.
     pub imported: SharedCounter,
     pub exported: SharedCounter,
     /// Services that failed to reconcile, and are retried.

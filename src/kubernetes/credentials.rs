@@ -18,8 +18,8 @@ use std::fs;
 pub struct ClientCache {
     access: ApiAccess,
     epoch: Epoch,
-    /// The last result and its time. Concurrent requests share a failure too, so that a plugin
-    /// that hangs is not run once for each of them.
+    /// The time and result of the last reload. Failures are cached too, so that concurrent requests
+    /// do not each run a hanging plugin.
     loaded: Option<(u64, Result<Client, ApiError>)>,
     /// The client, with the settings that it was built from.
     client: Option<(Value, Client)>,
@@ -49,7 +49,8 @@ impl ClientCache {
         self.credential = None;
     }
 
-    /// Makes the next reload open new connections. After one timeout, the pooled ones are suspect.
+    /// Makes the next reload open new connections, because pooled connections may be dead after a
+    /// timeout.
     pub fn discard_connections(&mut self) {
         self.client = None;
     }
@@ -148,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_malformed_key_is_not_quoted() {
+    fn malformed_key_error_does_not_leak_the_key() {
         // Base64 of a BEGIN marker with text on the same line.
         let pem = "LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tQUIK";
         let mut config = Config::new("https://127.0.0.1:1".parse().unwrap());

@@ -24,7 +24,7 @@ pub fn field_selector(kind: Kind) -> String {
     }
 }
 
-/// Why no object with this name can be synced. `None` if the name is valid.
+/// Returns the reason why an object with this name cannot be synced, or `None` if it can.
 pub fn name_error(name: &str) -> Option<&'static str> {
     let is_label = |label: &str| {
         let is_allowed =
@@ -82,13 +82,13 @@ pub struct DataObject {
     kind: Kind,
     namespace: String,
     manifest: Value,
-    /// `None` if it does not exist.
+    /// The parsed object, or `None` if it does not exist.
     pub data: Option<KeyValueObject>,
 }
 
 impl DataObject {
-    /// Reads the current version. It uses a list request, because only that takes a field selector:
-    /// an excluded Secret appears absent, and creating it fails.
+    /// Reads the object's current version. Uses a list request, because only lists accept a field
+    /// selector. An excluded Secret therefore appears absent, and creating it fails.
     pub fn read(api: &Api, kind: Kind, namespace: &str, name: &str) -> Result<Self, ApiError> {
         let fields = format!("metadata.name={name},{}", field_selector(kind));
         let list = api.list(kind, namespace, fields.trim_end_matches(','))?;

@@ -5,7 +5,7 @@ use super::objects::Kind;
 use super::problems::{DELETION_PAUSED, Problem};
 use std::collections::BTreeSet;
 
-/// Services are identified by `namespace/name` in Kubernetes.
+/// Tracks permitted and paused deletions, keyed by the Kubernetes `namespace/name` of the service.
 #[derive(Debug, Default)]
 pub struct DeletionGuard {
     /// The times of the deletions that were permitted without confirmation.
@@ -16,10 +16,10 @@ pub struct DeletionGuard {
 }
 
 impl DeletionGuard {
-    /// Removes the paused deletions from a batch, and returns how many are newly paused.
-    /// `deletions` is the part of the batch that would be deleted.
-    /// `is_source_empty`: none of several services exists at the source, and this node has not seen
-    /// them there, as after a wipe or with the wrong cluster.
+    /// Removes paused deletions from `batch`, and returns how many are newly paused. `deletions` is
+    /// the subset of the batch that would be deleted. `is_source_empty` is true if several services
+    /// are all missing at the source and this node has never seen them there, which suggests a wipe
+    /// or the wrong cluster.
     pub fn filter(
         &mut self,
         batch: &mut Vec<String>,
@@ -50,7 +50,7 @@ impl DeletionGuard {
         newly_paused
     }
 
-    /// The deletion is complete or no longer needed.
+    /// Stops tracking a deletion that is complete or no longer needed.
     pub fn forget(&mut self, object: &str) {
         self.permitted.remove(object);
         self.paused.remove(object);
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
     use std::ops::Range;
 
-    /// How many of these deletions may proceed.
+    /// Requests these deletions, and returns how many are permitted.
     fn delete(guard: &mut DeletionGuard, numbers: Range<usize>, now_ms: u64) -> usize {
         let deletions: BTreeSet<_> = numbers.map(|number| number.to_string()).collect();
         let mut batch = deletions.iter().cloned().collect();

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 pub const FINALIZER: &str = "nacos.io/sd-finalizer";
 
 impl Discovery {
-    /// Why it publishes nothing. `namespace` is the nacre namespace that its Kubernetes namespace
-    /// maps to.
+    /// Returns the reason why the resource is invalid, if it is. `namespace` is the nacre namespace
+    /// that its Kubernetes namespace maps to.
     pub fn validation_error(&self, namespace: Option<&str>) -> Option<String> {
         if self.parse_error.is_some() {
             return self.parse_error.clone();
@@ -27,7 +27,7 @@ impl Discovery {
         })
     }
 
-    /// Whether it publishes the service with this name.
+    /// Returns true if the resource publishes the named service.
     pub fn selects(&self, service: &str, namespace: Option<&str>) -> bool {
         let services = &self.spec.services;
         !self.metadata.is_terminating()

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
-/// How often a plugin that has closed its output is checked for its exit.
+/// Interval of polling for the plugin's exit after it has closed its output.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The `status` of an `ExecCredential`.
@@ -23,7 +23,7 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[serde(rename_all = "camelCase")]
 pub struct Credential {
     pub token: Option<String>,
-    /// PEM.
+    /// The client certificate, in PEM format.
     pub client_certificate_data: Option<String>,
     pub client_key_data: Option<String>,
     expiration_timestamp: Option<Time>,
@@ -75,7 +75,7 @@ pub async fn run(config: &ExecConfig) -> Result<Credential, ExecError> {
     let mut plugin = PluginGuard(command(config).spawn()?);
     let stdout = timeout(EXEC_TIMEOUT, output(&mut plugin.0)).await;
     let stdout = stdout.map_err(|_| ExecError::Timeout)??;
-    // The parser's message could quote the token.
+    // Discard the parser's error, which could quote the token.
     let credential = serde_json::from_slice::<Output>(&stdout).ok().map(|output| output.status);
     let is_complete = |it: &Credential| it.token.is_some() || it.client_certificate_data.is_some();
     credential.filter(is_complete).ok_or(ExecError::InvalidOutput)

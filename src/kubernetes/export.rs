@@ -19,14 +19,14 @@ const HEADLESS: &str = "service.kubernetes.io/headless";
 /// Endpoints per slice: the API server's limit.
 const ENDPOINTS_MAX: usize = 1_000;
 
-/// The objects of one service.
+/// The desired Kubernetes objects for one nacre service.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ServiceExport {
     /// `namespace/group/name` in nacre.
     pub source: String,
     /// The lowest port of its instances, if there is one.
     pub port: Option<u16>,
-    /// By name.
+    /// The EndpointSlices, by name.
     pub slices: BTreeMap<String, ExportedSlice>,
 }
 
@@ -59,8 +59,8 @@ pub fn is_imported(instance: &Instance) -> bool {
     [BY_SETTINGS, BY_DISCOVERY].into_iter().any(has_key)
 }
 
-/// The objects for these instances. Imported instances are not exported again, and addresses that
-/// Kubernetes rejects are left out, because it would reject the whole slice.
+/// Builds the Kubernetes objects for these instances. Skips imported instances, and invalid
+/// addresses, for which Kubernetes would reject the whole slice.
 pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExport {
     let mut groups: BTreeMap<(bool, u16), BTreeMap<IpAddr, String>> = BTreeMap::new();
     for instance in instances.iter().filter(|it| it.healthy && it.enabled && it.weight > 0.0) {
@@ -150,7 +150,7 @@ impl ServiceExport {
 }
 
 impl ExportedSlice {
-    /// Whether a slice has the same endpoints.
+    /// Returns true if the existing slice already has the desired port and endpoints.
     pub fn matches(&self, slice: &Slice) -> bool {
         let ports: Vec<_> = slice.ports.iter().map(|port| port.port).collect();
         let is_same = |(desired, existing): (&(IpAddr, String), &Endpoint)| {
@@ -204,7 +204,7 @@ mod tests {
     use crate::objects::{Kind, Object};
 
     #[test]
-    fn names_fit_kubernetes() {
+    fn exported_names_are_valid_dns_labels() {
         let long = "x".repeat(80);
         for (group, service, expected) in [
             (DEFAULT_GROUP, "orders", "orders"),

@@ -1,7 +1,7 @@
 //! The reconciler that publishes nacre services as Kubernetes Services and EndpointSlices.
 //!
-//! It changes only objects with this owner's label. Each write is conditional on the UID and the
-//! resource version that were read; after a conflict the service is reconciled again.
+//! The exporter changes only objects that carry its owner label. Each write is conditional on the
+//! UID and resource version that were read; after a conflict, the service is reconciled again.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -42,7 +42,7 @@ pub struct Exporter {
     pub api: Api,
     /// Maps nacre namespaces to the Kubernetes namespaces that receive their services.
     pub namespaces: BTreeMap<String, String>,
-    /// The value of the label that marks its objects.
+    /// The value of the owner label on exported objects.
     pub owner: String,
     pub cores: u16,
     pub shards: ShardCalls,
@@ -58,17 +58,17 @@ pub struct Exporter {
 /// The state of nacre's services in one leader term.
 #[derive(Debug, Default)]
 pub struct LocalState {
-    /// The revisions at the last scan, and the time of the next scan, ms.
+    /// The revision of each service at the last scan.
     revisions: BTreeMap<ServiceKey, u64>,
     next_scan_ms: Option<u64>,
     /// The services that map to each Kubernetes `namespace/name`.
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
-    /// Names whose endpoints have all been registered in nacre at some time since this node
-    /// started.
+    /// Kubernetes names whose endpoints have all been seen registered in nacre since this node
+    /// started, and so may be removed.
     complete: BTreeSet<String>,
-    /// Whether the services were listed once. Until then all would appear deleted.
+    /// True once nacre's services have been listed. Until then, all of them would appear deleted.
     is_listed: bool,
-    /// Names whose errors are reported.
+    /// Kubernetes names that are currently reported as failing.
     failing: BTreeSet<String>,
     deletions: DeletionGuard,
 }
@@ -166,7 +166,7 @@ impl Exporter {
         Ok(())
     }
 
-    /// The names that are due, without those whose deletion is paused.
+    /// Dequeues the names that are due for reconciliation, except paused deletions.
     fn next_batch(&mut self, now_ms: u64) -> Vec<String> {
         if self.counts.problems.take_confirmation(Job::Publish) {
             self.cache.due.extend(self.local.deletions.confirm().into_iter().map(|it| (it, 0)));
@@ -275,8 +275,8 @@ impl Exporter {
         info.map(|info| info.hosts).map_err(|error| ExportError::Failed(error.to_string()))
     }
 
-    /// Of several services with one name, the one that is published: preferably the one that
-    /// already is.
+    /// Picks the service to publish among those that map to one Kubernetes name, preferring the one
+    /// already published.
     fn published_key(&self, object: &str) -> Option<ServiceKey> {
         let candidates = self.local.by_name.get(object)?;
         let existing = self.cache.objects.service(object);
@@ -287,7 +287,7 @@ impl Exporter {
         candidates.iter().find(is_published).or(candidates.first()).cloned()
     }
 
-    /// Reports the services that are not published because another one has their name.
+    /// Fails if services are left unpublished because another service maps to the same name.
     fn check_unique(&self, object: &str) -> Result<(), ExportError> {
         let chosen = self.published_key(object);
         let all = self.local.by_name.get(object).into_iter().flatten();
@@ -312,15 +312,15 @@ impl Exporter {
         let Some(key) = self.published_key(object) else { return self.delete(api, object) };
         let instances = self.instances(&key)?;
         let export = export::build(&key, name, &instances);
-        // A Service is created only for an endpoint. In particular, the empty service that remains
-        // of an imported one must not bring its deleted Service back.
+        // Create a Service only if it has an endpoint. Otherwise the empty nacre service left over
+        // from an import would recreate the deleted Service.
         if export.slices.is_empty()
             && !self.cache.objects.service(object).is_some_and(|it| self.is_owned(it))
         {
             return Ok(self.delete_slices(api, object)?);
         }
         let Some(service) = self.put_service(api, (namespace, name), &export)? else {
-            // Slices left from an earlier Service would add endpoints to the user's.
+            // Leftover slices of an earlier export would add endpoints to the user's Service.
             self.delete_slices(api, object)?;
             let error =
                 format!("a Service with this name exists and is not owned by '{}'", self.owner);
@@ -366,8 +366,9 @@ impl Exporter {
         Ok(())
     }
 
-    /// After a start, providers may not have re-registered yet. Until then, no endpoint is removed
-    /// that this process has not seen in nacre.
+    /// Returns true if endpoints may be removed. After a restart, providers may not have
+    /// re-registered yet, so endpoints that this process has not seen in nacre are kept until the
+    /// redo window ends.
     fn may_shrink(&mut self, object: &str, export: &ServiceExport) -> bool {
         let slices = self.cache.objects.slices(object);
         let has = |address: &String| {
@@ -387,7 +388,7 @@ impl Exporter {
         self.cache.due.entry(object.to_owned()).or_insert(at_ms);
     }
 
-    /// Creates the service or brings it up to date. `None` if it has another owner.
+    /// Creates or updates the Service. Returns `None` if it has another owner.
     fn put_service(
         &self,
         api: &Api,
@@ -418,7 +419,7 @@ impl Exporter {
         slices.try_for_each(|slice| delete(api, Kind::Slice, &slice.metadata))
     }
 
-    /// After a start, the providers of a service need time to register again.
+    /// Returns false after a restart while the service's providers may still re-register.
     fn may_delete(&self, object: &str) -> bool {
         self.redo.is_over() || self.local.complete.contains(object)
     }

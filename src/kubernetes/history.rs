@@ -1,5 +1,5 @@
-//! Checks planned writes to Kubernetes against the history of the configs. A config can also be
-//! absent or different because nacre lost data, which the baseline alone does not reveal.
+//! Checks planned writes to Kubernetes against the config history. A config may be absent or
+//! different because nacre lost data, which the baseline alone cannot reveal.
 
 use super::importer::call_error;
 use super::limits::HISTORY_ROWS_MAX;
@@ -12,8 +12,8 @@ use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 
-/// Turns a deletion that the history does not record into a conflict, and marks the replaced values
-/// that are in the history.
+/// Turns planned deletions that the history does not record into conflicts, and marks which values
+/// about to be replaced are in the history.
 pub fn verify(
     items: &mut [PlannedKey],
     namespace: &str,
@@ -58,7 +58,7 @@ fn apply(item: &mut PlannedKey, rows: &[HistoryRow]) {
     let formal = || rows.iter().filter(|row| row.gray.is_none());
     let replaced = item.observed.remote.digest.as_deref().unwrap_or_default();
     let is_in_history = formal().any(|row| row.md5.eq_hex(replaced));
-    // A config that was deleted and created again before the last sync has an older deletion.
+    // Ignore older deletions: the config may have been deleted and recreated before the last sync.
     let modified_ms = item.record.as_ref().and_then(|record| record.baseline.local_revision);
     let is_deleted = formal().any(|row| {
         row.operation == Operation::Delete

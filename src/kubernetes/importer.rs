@@ -53,9 +53,9 @@ pub struct Importer {
 /// The state of the status updates of `ServiceDiscovery` resources.
 pub struct DiscoveryState {
     pub api: Api,
-    /// When the next update is due.
+    /// The time of the next status update, if one is scheduled.
     pub report_ms: Option<u64>,
-    /// The errors of the last round by resource, and the number of consecutive rounds with errors.
+    /// The errors of the last round, by resource. `failures` counts consecutive rounds with errors.
     pub errors: BTreeMap<String, ApiError>,
     pub failures: u32,
     pub problems: Vec<Problem>,
@@ -138,7 +138,7 @@ impl Importer {
         self.counts.problems.report(self.job(), self.cache.term(), problems);
     }
 
-    /// The services that are due, without those whose deletion is paused.
+    /// Dequeues the services that are due for reconciliation, except paused deletions.
     fn next_batch(&mut self) -> Vec<String> {
         if self.counts.problems.take_confirmation(self.job()) {
             self.cache.due.extend(self.deletions.confirm().into_iter().map(|object| (object, 0)));
@@ -194,7 +194,7 @@ impl Importer {
         Ok(())
     }
 
-    /// Finds the instances that an earlier active node has published.
+    /// Rebuilds `imported` from the instances that an earlier leader has registered.
     fn find_imported(&mut self) {
         self.imported.clear();
         for slot in 0..SLOTS {
@@ -218,14 +218,15 @@ impl Importer {
             }
             pending = self.step(pending)?;
         }
-        // These are being modified concurrently by another client.
+        // Services that are still pending are being modified concurrently by another client.
         pending
             .into_iter()
             .for_each(|object| self.record_failure(object, "it is being modified concurrently"));
         Ok(())
     }
 
-    /// Takes the next step of each of these services. Returns those that may need another one.
+    /// Runs one reconciliation step for each service. Returns the services that may need another
+    /// step.
     fn step(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
         let (mut calls, mut in_flight) = (Vec::new(), Vec::new());
         for object in pending {
@@ -254,7 +255,8 @@ impl Importer {
             replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
         let mut unfinished = Vec::new();
         for (object, count) in in_flight {
-            // Consumes all of this service's results, so that the next one starts at its own.
+            // Consume all results of this service, to keep the iterator aligned for the next
+            // service.
             let object_errors: Vec<_> = errors.by_ref().take(count).flatten().collect();
             match object_errors.first() {
                 Some(reason) => self.record_failure(object, reason),

@@ -13,10 +13,10 @@ pub type Scope = (Kind, Option<String>);
 pub struct InformerCache {
     term: u64,
     pub objects: ObjectCache,
-    /// The namespaces of the scopes that have no complete list yet, by index. Their objects are not
-    /// reconciled, because they would appear deleted. Other namespaces are not affected.
+    /// The namespace of each scope that has not been fully listed yet, by scope index. Objects in
+    /// these namespaces are not reconciled, because they would appear deleted.
     unlisted: BTreeMap<usize, Option<String>>,
-    /// Objects to reconcile, by `namespace/name`, and when, in milliseconds.
+    /// The work queue: the due time in milliseconds of each object, by `namespace/name`.
     pub due: BTreeMap<String, u64>,
     /// Objects that became due before their namespace was listed.
     deferred: BTreeSet<String>,
@@ -38,10 +38,11 @@ impl InformerCache {
         self.unlisted.values().all(|scope| scope.as_ref().is_some_and(|name| name != namespace))
     }
 
-    /// Applies a watch event and queues the affected objects. Returns whether it starts a term.
+    /// Applies a watch event and queues the affected objects. Returns true if the event starts a
+    /// new leader term.
     pub fn apply(&mut self, event: WatchEvent, leader: &LeaderTerm, scopes: &[Scope]) -> bool {
-        // A leader can lose its quorum and regain it in the same term, unnoticed by its watches.
-        // Their events are not sent again, so they count while it is inactive.
+        // Apply events even while inactive: a leader can lose and regain its quorum in one term
+        // without restarting its watches, which do not resend events.
         if event.term < leader.current().max(self.term) {
             return false;
         }
@@ -81,7 +82,8 @@ impl InformerCache {
         ready
     }
 
-    /// Records a failure. Returns the number of consecutive ones, and whether the error is new.
+    /// Records a failure. Returns the number of consecutive failures, and whether the error has
+    /// changed.
     pub fn record_failure(&mut self, object: &str, error: &str) -> (u32, bool) {
         let (count, last_error) = self.failures.entry(object.to_owned()).or_default();
         *count += 1;
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_is_reconciled_once_it_was_listed_in_this_term() {
+    fn namespace_is_reconciled_only_after_it_is_listed_in_this_term() {
         let (mut cache, leader) = (InformerCache::default(), LeaderTerm::default());
         let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
         leader.set(Some(2));

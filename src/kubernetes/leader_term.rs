@@ -1,4 +1,4 @@
-//! Tracks whether this node is the active one, which is the Raft leader. The Raft core sets the
+//! Tracks whether this node is the Raft leader, the only node that syncs. The Raft core writes the
 //! state; the Kubernetes threads read it.
 
 use arc_swap::ArcSwap;
@@ -6,13 +6,13 @@ use nacre_reconcile::ClusterId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The state of the replicated log on the active node.
+/// The leader's position in the replicated log.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LogPosition {
     pub cluster: u128,
     /// A random number that identifies this process.
     pub session: u32,
-    /// The last index of the log when this node was elected, and the last one applied.
+    /// The last log index when this node was elected.
     pub applied_at_election: u64,
     pub applied: u64,
     pub cluster_version: u16,
@@ -26,7 +26,7 @@ impl LogPosition {
 
 #[derive(Debug, Default)]
 pub struct LeaderTerm {
-    /// The term in which this node is the active one; 0 while it is not.
+    /// The term in which this node is the leader, or 0 if it is not the leader.
     term: AtomicU64,
     position: ArcSwap<LogPosition>,
 }

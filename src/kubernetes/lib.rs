@@ -90,7 +90,7 @@ pub struct ImportSettings {
 pub struct ExportSettings {
     /// Maps nacre namespaces to Kubernetes namespaces.
     pub namespaces: BTreeMap<String, String>,
-    /// The value of the label that marks the created objects.
+    /// The value of the owner label on exported objects.
     pub owner: String,
 }
 
@@ -110,7 +110,8 @@ pub struct CoreSide {
 }
 
 impl CoreSide {
-    /// Serves the threads as long as the core runs. Call it on the Raft core.
+    /// Serves the sync threads' shard calls and tracks leadership as long as the core runs. Call it
+    /// on the Raft core.
     ///
     /// # Errors
     /// The open-files limit is reached.
@@ -123,7 +124,7 @@ impl CoreSide {
         let (counts, session, election) = (self.counts, rand::random(), Cell::new(None));
         let leader = counts.problems.leader.clone();
         let refresh_term: Rc<dyn Fn()> = Rc::new(move || {
-            // A leader without a quorum does not know whether there is another one.
+            // A leader without a quorum must stop syncing, because another leader may exist.
             let status = replica.group().map(|group| group.status());
             let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
                 return leader.set(None);

@@ -2,29 +2,30 @@
 
 use std::time::Duration;
 
-/// Namespaces that are watched individually, each with one connection per kind of object. More
+/// Maximum namespaces that are watched individually, each with one connection per object kind. More
 /// require a cluster-wide watch, `*`.
 pub const NAMESPACES_MAX: usize = 16;
 
 /// Objects in one page of a list.
 pub const PAGE_OBJECTS: u32 = 500;
 
-/// Bytes of one response, or of all events of one watch request. A page has 500 objects of at most
-/// 1.5 MiB each, and of a few KiB in practice.
+/// Maximum bytes of one response, or of all events of one watch request. A page has 500 objects of
+/// at most 1.5 MiB each, and of a few KiB in practice.
 pub const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Objects in one list, some 500 bytes of memory each. A longer list fails, because the objects
-/// missing from a partial one would appear deleted.
+/// Maximum objects per list, about 500 bytes of memory each. A longer list fails, because objects
+/// missing from a partial list would appear deleted.
 pub const OBJECTS_MAX: usize = 262_144;
 
-/// Events queued for a reconciler. A watch that finds the queue full retries at this interval.
+/// Capacity of a reconciler's event queue. When it is full, a watch retries every
+/// [`QUEUE_RETRY_INTERVAL`].
 pub const EVENTS_MAX: usize = 1_024;
 pub const QUEUE_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Concurrent shard calls. They share disk writes.
+/// Maximum concurrent shard calls. Concurrent calls share disk writes.
 pub const CALLS_MAX: usize = 128;
 
-/// Services that are reconciled before events are read again.
+/// Maximum services reconciled before watch events are read again.
 pub const BATCH_SERVICES_MAX: usize = 1_024;
 
 /// Consecutive steps for one service: create, configure, register instances, verify.
@@ -33,20 +34,21 @@ pub const STEPS_MAX: usize = 8;
 /// How long a thread sleeps when nothing is due.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Interval of scanning for changes of exported services, and the largest share of the time that
-/// scans may take, as a divisor.
+/// Minimum interval between scans for changes of exported services. Scans take at most
+/// 1/[`SCAN_SHARE`] of the time.
 pub const SCAN_INTERVAL: Duration = Duration::from_millis(250);
 pub const SCAN_SHARE: u64 = 20;
 
 /// Interval of scanning for changes of configs that belong to Kubernetes objects.
 pub const CONFIG_SCAN_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Deletions within the window that need no confirmation: of the keys of one
-/// `DynamicConfiguration`, of imported services, or of published Services.
+/// Maximum deletions per [`DELETIONS_WINDOW_MS`] without confirmation. Applies separately to the
+/// keys of each `DynamicConfiguration`, to imported services and to published Services.
 pub const DELETIONS_MAX: usize = 10;
 pub const DELETIONS_WINDOW_MS: u64 = 60_000;
 
-/// Deleted keys that a baseline remembers. Without its tombstone, a restore brings a key back.
+/// Maximum tombstones per baseline. A restore can bring back a deleted key whose tombstone was
+/// dropped.
 pub const TOMBSTONES_MAX: usize = 2_048;
 
 /// Uncompressed bytes of a baseline. The 1 MiB limit of its Secret is reached first.
@@ -55,28 +57,28 @@ pub const BASELINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The newest rows of a config's history that are searched for a deletion or a replaced value.
 pub const HISTORY_ROWS_MAX: usize = 100;
 
-/// Keys that the message of a status names.
+/// Maximum keys listed in a status message.
 pub const MESSAGE_KEYS_MAX: usize = 20;
 
 /// Bytes of the entries in the status of a resource. By default, etcd stores at most 1.5 MiB.
 pub const STATUS_BYTES_MAX: usize = 512 * 1024;
 
-/// Bytes of one entry without its names and its message.
+/// Estimated size of one status entry, excluding its names and message.
 pub const STATUS_ENTRY_BYTES: usize = 160;
 
-/// Objects per job that the metrics name. The total counts all.
+/// Maximum objects per job that get their own metric series. The total still counts all objects.
 pub const PROBLEM_SERIES_MAX: usize = 100;
 
 /// Interval of checking whether imported services were changed in nacre, in milliseconds.
 pub const DRIFT_CHECK_MS: u64 = 1_000;
 
-/// Objects that an alert names. It counts all.
+/// Maximum objects listed by name in an alert; the rest are only counted.
 pub const ALERT_OBJECTS_MAX: usize = 5;
 
 /// Characters of an error message from the API server or from an `exec` plugin.
 pub const MESSAGE_CHARACTERS_MAX: usize = 300;
 
-/// A watch that ends sooner is reopened with backoff.
+/// A watch that ends in less than this time is reopened with backoff.
 pub const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
 
 /// The duration of one watch request. A connection that is idle for 5 s longer is replaced.
@@ -86,7 +88,7 @@ pub const WATCH_SECONDS: u32 = 15;
 /// without any error.
 pub const RELIST_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Timeouts: to connect, for the response headers of a watch, and for any other whole response.
+/// Timeout for connecting to the API server.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const WATCH_START_TIMEOUT: Duration = Duration::from_secs(15);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -97,7 +99,8 @@ pub const RETRY_AFTER_SECONDS_MAX: u64 = 60;
 /// How long the kubeconfig and the files that it names are cached.
 pub const RELOAD_INTERVAL_MS: u64 = 1_000;
 
-/// An `exec` plugin is killed if it runs longer or prints more.
+/// An `exec` plugin is killed if it runs longer than this, or prints more than
+/// [`EXEC_OUTPUT_BYTES_MAX`].
 pub const EXEC_TIMEOUT: Duration = Duration::from_secs(15);
 pub const EXEC_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 
@@ -111,8 +114,8 @@ pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BACKOFF_MS_MIN: u64 = 250;
 const BACKOFF_MS_MAX: u64 = 30_000;
 
-/// A watch that ran this long without an error starts again with the shortest delay. It exceeds
-/// the time in which an attempt fails.
+/// The backoff is reset after a watch has run this long without an error. Longer than any failing
+/// attempt takes.
 pub const BACKOFF_RESET: Duration = Duration::from_secs(120);
 
 /// The delay after this many consecutive failures, plus up to 25 % of jitter.

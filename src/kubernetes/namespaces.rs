@@ -15,7 +15,7 @@ pub struct NamespaceMap {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Wildcard {
     None,
-    /// Each maps to the nacre namespace of the same name.
+    /// Each unlisted namespace maps to the nacre namespace of the same name.
     Same,
     All(String),
 }
@@ -35,10 +35,7 @@ pub enum NamespacesError {
 const WILDCARD: &str = "*";
 
 impl NamespaceMap {
-    /// Parses a list. An empty one maps every namespace to the same name.
-    ///
-    /// # Errors
-    /// An entry is invalid or repeated, or there are too many.
+    /// Parses a list of mappings. An empty list maps every namespace to the same name.
     pub fn parse(text: &str) -> Result<Self, NamespacesError> {
         let mut all = Self { named: BTreeMap::new(), wildcard: Wildcard::None };
         for part in list::entries(text) {
@@ -107,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn namespaces_are_mapped() {
+    fn explicit_and_wildcard_mappings_resolve_namespaces() {
         for (text, expected) in [
             ("", [Some("shop"), Some("staging"), Some("default")]),
             ("*", [Some("shop"), Some("staging"), Some("default")]),

@@ -97,8 +97,8 @@ impl ObjectCache {
         self.touch(&object, touched);
     }
 
-    /// Adds the keys that an object's change requires to be reconciled: of Services or of
-    /// configurations.
+    /// Adds to `touched` the Services or `DynamicConfiguration`s that must be reconciled when
+    /// `object` changes.
     fn touch(&self, object: &Object, touched: &mut BTreeSet<String>) {
         let metadata = object.metadata();
         let all_of = |kind| {
@@ -107,7 +107,7 @@ impl ObjectCache {
         };
         match object {
             Object::Service(_) => _ = touched.insert(metadata.key()),
-            // Its scope decides which objects are left to the other resources.
+            // One resource's scope determines which objects the namespace's other resources sync.
             Object::Configuration(_) => {
                 touched.extend(all_of(Kind::Configuration).chain([metadata.key()]));
             }
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn slice_changes_touch_their_service() {
+    fn slice_change_marks_its_service_for_reconciliation() {
         let mut cache = ObjectCache::default();
         assert_eq!(touched(|all| cache.put(slice("a-1", "a", "x"), all)), ["n/a"]);
         assert_eq!(touched(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn discovery_touches_all_services_of_its_namespace() {
+    fn discovery_change_marks_all_services_of_its_namespace() {
         let mut cache = ObjectCache::default();
         for (namespace, name) in [("m", "a"), ("n", "a"), ("n", "b"), ("n2", "a")] {
             cache.put(service(namespace, name), &mut BTreeSet::new());

@@ -109,7 +109,7 @@ pub struct Endpoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Conditions {
-    /// Absent means ready.
+    /// An endpoint without this field is ready.
     pub ready: Option<bool>,
 }
 
@@ -128,7 +128,7 @@ pub struct Discovery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySpec {
-    /// Empty selects all Services of its namespace.
+    /// The names of the selected Services. If empty, all Services of the namespace are selected.
     #[serde(deserialize_with = "or_none")]
     pub services: Vec<String>,
     pub sync_direct: String,
@@ -205,7 +205,7 @@ pub struct ConfigurationStatus {
     pub phase: String,
     pub message: String,
     pub observed_generation: i64,
-    /// By group.
+    /// The status of each config, by group.
     #[serde(deserialize_with = "or_none")]
     pub sync_statuses: BTreeMap<String, Vec<SyncStatus>>,
     #[serde(deserialize_with = "or_none")]
@@ -219,7 +219,7 @@ pub struct ConfigurationStatus {
 #[serde(rename_all = "camelCase", default)]
 pub struct KeyValueObject {
     pub metadata: Metadata,
-    /// Base64-encoded in a Secret.
+    /// The values by key; Base64-encoded in a Secret.
     #[serde(deserialize_with = "or_none")]
     pub data: BTreeMap<String, String>,
     /// A ConfigMap's binary values, Base64-encoded.
@@ -233,7 +233,8 @@ pub struct KeyValueObject {
 /// The label by which a slice names its service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// Go sometimes serializes empty lists, maps and strings as `null`.
+/// Deserializes `null` as the default value. Go sometimes serializes empty lists, maps and strings
+/// as `null`.
 fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
@@ -252,8 +253,8 @@ pub fn is_base64(text: &str) -> bool {
     STANDARD.decode(text).is_ok()
 }
 
-/// The metadata and status of a custom resource whose spec is invalid, which a definition without a
-/// schema permits. It must not fail the whole list.
+/// Extracts the metadata and status of a custom resource with an invalid spec, so that it does not
+/// fail the whole list. A CRD without a schema permits such resources.
 fn salvage<S: DeserializeOwned + Default>(resource: &Value) -> serde_json::Result<(Metadata, S)> {
     let status = S::deserialize(&resource["status"]).unwrap_or_default();
     Ok((Metadata::deserialize(&resource["metadata"])?, status))
@@ -357,14 +358,14 @@ impl Metadata {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Whether it is being deleted, and only waits for finalizers.
+    /// Returns true if the object is being deleted and only waits for finalizers.
     pub fn is_terminating(&self) -> bool {
         self.deletion_timestamp.is_some()
     }
 }
 
 impl Slice {
-    /// The key of its service.
+    /// Returns the `namespace/name` of the slice's Service.
     pub fn service(&self) -> Option<String> {
         let name = self.metadata.labels.get(SERVICE_NAME)?;
         Some(format!("{}/{name}", self.metadata.namespace))

@@ -1,5 +1,6 @@
-//! What to do with each key of a `DynamicConfiguration`: the decision of [`nacre_reconcile`], the
-//! resource's strategy, the mass-deletion guard and the operator's resolutions. No I/O.
+//! Plans the action for each key of a `DynamicConfiguration`, from the decision of
+//! [`nacre_reconcile`], the resource's strategy, the mass-deletion guard and the operator's
+//! resolutions. No I/O.
 
 use super::baseline::Record;
 use super::configs::ConfigId;
@@ -83,8 +84,8 @@ impl PlannedKey {
     }
 }
 
-/// `conflictPolicy` decides between two edits. It never deletes, and does not apply after a
-/// restore, when nacre's content may be no edit at all.
+/// Resolves a conflict between two edits by `conflictPolicy`. The policy never deletes, and does
+/// not apply after a restore, when nacre's content may just be stale.
 fn by_policy(conflict: Conflict, observed: &Observation<String>, strategy: &Strategy) -> Action {
     if !matches!(conflict, Conflict::NoBaseline | Conflict::BothChanged) {
         return Action::Conflict(conflict);
@@ -102,8 +103,8 @@ fn by_policy(conflict: Conflict, observed: &Observation<String>, strategy: &Stra
     }
 }
 
-/// Pauses all deletions if, together with the `recent` ones, they exceed the limit or are several
-/// and leave no config. Also pauses them while earlier deletions are paused.
+/// Pauses all deletions if, including the `recent` ones, they exceed the limit, or there are
+/// several and no config is left in nacre. Also pauses them while earlier deletions are paused.
 pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: usize) {
     let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
     let was_paused = |item: &&PlannedKey| item.record.as_ref().is_some_and(|record| record.paused);
@@ -155,7 +156,8 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId(1);
 
-    /// The digests in nacre, in Kubernetes and in the baseline; `-` is absent.
+    /// Builds a planned key. `sides` has one character each for the digest in nacre, in Kubernetes
+    /// and in the baseline; `-` means absent.
     fn item(sides: &str, cluster: ClusterId, policy: &str, sync_deletion: bool) -> PlannedKey {
         let digest = |at: usize| Some(sides[at..=at].to_owned()).filter(|digest| digest != "-");
         let version = |at| Version { digest: digest(at), revision: None };

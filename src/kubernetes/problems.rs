@@ -1,4 +1,4 @@
-//! What is out of sync, for the metrics and for the alerts of `nacre status`.
+//! Tracks the objects that are out of sync, for the metrics and the alerts of `nacre status`.
 
 use super::leader_term::LeaderTerm;
 use super::limits::{ALERT_OBJECTS_MAX, PROBLEM_SERIES_MAX};
@@ -41,12 +41,12 @@ impl Problem {
 
 #[derive(Debug, Default)]
 pub struct Problems {
-    /// Reports count only in the term in which they were made.
+    /// The current leader term. Reports from other terms are ignored.
     pub leader: Arc<LeaderTerm>,
     reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOBS.len()],
-    /// The errors of the watches that are failing, by their ids. Only their thread writes them.
+    /// The errors of failing watches, by watch ID. Only the I/O thread writes them.
     watch_errors: ArcSwap<BTreeMap<usize, String>>,
-    /// An operator has confirmed the job's paused deletions.
+    /// For each job, whether an operator has confirmed its paused deletions.
     confirmations: [AtomicBool; JOBS.len()],
 }
 
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_are_limited_and_end_with_the_term() {
+    fn problem_series_are_capped_and_cleared_when_leadership_ends() {
         let problems = Problems::default();
         problems.leader.set(Some(1));
         let many = (0..=PROBLEM_SERIES_MAX).map(|n| Problem::error(Kind::Service, &n.to_string()));

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 pub const BY_SETTINGS: &str = KUBERNETES_MARKS[0];
 pub const BY_DISCOVERY: &str = KUBERNETES_MARKS[1];
 
-/// A metadata key and value. Only instances that have it are ever changed or removed.
+/// The metadata entry that marks imported instances. The importer changes or removes only marked
+/// instances.
 #[derive(Debug, Clone, Copy)]
 pub struct Mark<'a> {
     pub key: &'static str,
@@ -30,11 +31,11 @@ const META: &str = "nacos.io/service-meta";
 /// The import rules, common to all services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportRules {
-    /// The key of the `Mark`.
+    /// The metadata key of the `Mark`.
     pub mark: &'static str,
     pub namespaces: NamespaceMap,
     pub group: String,
-    /// UTF-16 units of the keys and values of an instance.
+    /// Maximum size of an instance's metadata keys and values, in UTF-16 units.
     pub metadata_units_max: usize,
 }
 
@@ -44,7 +45,7 @@ pub struct Publication {
     pub namespace: String,
     pub group: String,
     pub service: String,
-    /// By IP address and port.
+    /// The instances, by IP address and port.
     pub instances: BTreeMap<(String, i32), Instance>,
 }
 
@@ -54,7 +55,8 @@ pub struct Instance {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// `None` if the Service is not imported.
+/// Builds the desired nacre service for a Kubernetes Service. Returns `None` if the Service is not
+/// imported.
 pub fn build<'a>(
     service: &Service,
     slices: impl Iterator<Item = &'a Slice>,
@@ -99,8 +101,8 @@ pub fn build<'a>(
     })
 }
 
-/// The nacre cluster that manages this Service. nacre never sets a selector: a user who applied a
-/// manifest with one has taken the Service over, although `kubectl apply` keeps the label.
+/// Returns the nacre cluster that manages this Service. nacre never sets a selector, so a selector
+/// means that a user has taken the Service over, even though `kubectl apply` keeps the label.
 pub fn owner(service: &Service) -> Option<&str> {
     let label = service.metadata.labels.get(OWNER);
     label.filter(|_| service.spec.selector.is_empty()).map(String::as_str)
@@ -135,7 +137,7 @@ impl<'a> MainPort<'a> {
         }
     }
 
-    /// Its number at the endpoints of a slice with these ports.
+    /// Returns the port number for the endpoints of a slice with these ports.
     fn number(&self, ports: &[Port]) -> Option<i32> {
         let found = ports.iter().find(|port| port.name == self.name);
         let number = self.fixed.or(found.and_then(|port| i32::try_from(port.port).ok()));
@@ -148,7 +150,7 @@ type Pairs = Vec<(String, String)>;
 /// The metadata that only some instances have.
 struct EndpointMetadata(Pairs);
 
-/// The zone, and the named ports of a service with several.
+/// Builds an endpoint's metadata: its zone, and the named ports if the Service has several.
 fn endpoint_metadata(slice: &Slice, zone: &str, has_several: bool) -> EndpointMetadata {
     let ports = slice.ports.iter().filter(|port| has_several && !port.name.is_empty());
     let ports = ports.map(|port| (format!("port.{}", port.name), port.port.to_string()));
@@ -180,7 +182,8 @@ fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
     meta.into_iter().chain(protocol).chain(others).collect()
 }
 
-/// The pairs that fit, each key once, after the mark.
+/// Builds metadata from the mark and as many pairs as fit in `units_max`. The first value of a key
+/// wins.
 fn limit_metadata<'a>(
     (mark, object): (&str, &str),
     pairs: impl Iterator<Item = &'a (String, String)>,

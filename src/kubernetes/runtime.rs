@@ -12,7 +12,8 @@ use tokio::time::sleep;
 
 /// Runs until the process exits.
 pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
-    // Operations isolate their own panics. This covers the tasks that the libraries spawn.
+    // Each operation isolates its own panics. This outer guard covers the tasks that the libraries
+    // spawn.
     for failures in 1.. {
         let _ = isolate("kubernetes runtime", || {
             runtime.block_on(supervise(watches, counts));

@@ -35,7 +35,7 @@ pub struct Stopped;
 
 pub fn shard_calls() -> io::Result<(ShardCalls, CallReceiver)> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
-    // The thread waits for each job, so there is never a second one.
+    // Capacity 1 is enough, because the thread waits for each job to finish.
     let (jobs, receiver) = sync_channel(1);
     Ok((
         ShardCalls { jobs, core_waker: core_waker.clone() },
@@ -44,7 +44,8 @@ pub fn shard_calls() -> io::Result<(ShardCalls, CallReceiver)> {
 }
 
 impl ShardCalls {
-    /// The replies to these calls. Calls for the same service are executed in order.
+    /// Executes the calls and returns their replies. Calls for the same service are executed in
+    /// order.
     pub fn call_all(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let mut replies = Vec::with_capacity(calls.len());
         let mut remaining = calls.into_iter().peekable();

@@ -25,8 +25,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::Builder;
 
-/// Starts all threads, which wait until this node is the active one. Call it on the main thread
-/// before the cores start: a thread inherits the CPUs of its creator.
+/// Starts all threads, which wait until this node is the leader. Call it on the main thread before
+/// the cores start, because a thread inherits its creator's CPU affinity.
 pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreSide> {
     let leader = context.counts.problems.leader.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -67,7 +67,7 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
     Ok(CoreSide { counts: context.counts.clone(), receivers: starter.receivers })
 }
 
-/// These kinds in each of these namespaces.
+/// Returns a watch scope for each combination of kind and namespace.
 fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
     let for_kind = |kind: &Kind| {
         let kind = *kind;

@@ -27,7 +27,7 @@ pub enum Step {
 pub const EPHEMERAL_CONFLICT: &str = "clients register instances of this service themselves; change its \
                               name or group, or exclude it with nacos.io/service-sync";
 
-/// The metadata key and the weight of the instances that `nacos-controller` registers.
+/// The metadata key that marks instances registered by `nacos-controller`.
 const CONTROLLER_MARK: &str = "synced_by_nacos_controller";
 const CONTROLLER_WEIGHT: f64 = 100.0;
 
@@ -52,7 +52,8 @@ fn has_mark(host: &Host, mark: Mark<'_>) -> bool {
     host.pairs().get(mark.key) == Some(mark.source)
 }
 
-/// Whether `nacos-controller` registered an instance, and `mark` is that of its replacement.
+/// Returns true if `nacos-controller` registered the instance and `mark` belongs to the
+/// `ServiceDiscovery` import, which replaces that controller.
 fn is_from_controller(host: &Host, mark: Mark<'_>) -> bool {
     let pairs = host.pairs();
     mark.key == BY_DISCOVERY
@@ -78,7 +79,7 @@ pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> 
     // New instances are registered first, so that no list shrinks more than necessary.
     for ((ip, port), instance) in instances {
         let is_same = match existing(ip, *port) {
-            // It is an endpoint of this Service, so it is adopted.
+            // Adopt the controller's instance, because it is an endpoint of this Service.
             Some(stored) if is_from_controller(&stored.host, mark) => false,
             // An instance from another source is left unchanged.
             Some(stored) => {
@@ -104,7 +105,8 @@ pub fn withdraw(key: &ServiceKey, mark: Mark<'_>, entry: Option<&Entry>) -> Step
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 
-/// Creates the service before its instances. `None`: it exists, and keeps its settings.
+/// Returns the step that must precede registering instances, such as creating the service, or
+/// `None` if there is none. An existing service keeps its settings.
 fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
     let Some(entry) = entry else {
         let settings = Settings::default();

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub enum PassError {
     Stopped,
     Request(ApiError),
-    /// This nacre cluster has taken the baseline over.
+    /// The given nacre cluster has taken over the baseline.
     OtherCluster(ClusterId),
 }
 
@@ -51,9 +51,10 @@ pub struct SyncPass<'a> {
     /// The term in which `objects` was listed.
     pub term: u64,
     pub unix_ms: u64,
-    /// Deletions within the window of the mass-deletion guard. The pass adds its own.
+    /// The number of deletions in the mass-deletion guard's window. The pass adds its own
+    /// deletions.
     pub deletions: usize,
-    /// Whether the baseline was this cluster's at the last pass. The pass updates it.
+    /// Whether this cluster owned the baseline after the last pass. Updated by the pass.
     pub owns_baseline: bool,
 }
 
@@ -61,7 +62,7 @@ pub struct SyncPass<'a> {
 #[derive(Default)]
 struct Snapshot {
     configs: BTreeMap<ConfigId, Config>,
-    /// By group. Only objects with something to do.
+    /// The objects that need a change, by config group.
     objects: BTreeMap<String, DataObject>,
 }
 
@@ -74,7 +75,7 @@ enum WriteError {
     Unknown(String),
 }
 
-/// By group.
+/// Object keys, by config group.
 type Keys = BTreeMap<String, BTreeSet<String>>;
 
 type WriteResults = BTreeMap<ConfigId, Result<(), WriteError>>;
@@ -89,7 +90,8 @@ impl SyncPass<'_> {
     pub fn run(&mut self) -> Result<Vec<PlannedKey>, PassError> {
         let position = self.position()?;
         let (mut store, mut records) = BaselineStore::load(self.api, self.resource, &position)?;
-        // A restored cluster takes a baseline over once. Taking it back would start a write loop.
+        // A restored cluster takes over a baseline only once. Taking it back from another cluster
+        // would start a write loop.
         match store.writer.filter(|writer| *writer != position.cluster()) {
             Some(other) if self.owns_baseline => return Err(PassError::OtherCluster(other)),
             other => self.owns_baseline = other.is_none() && store.writer.is_some(),
@@ -136,8 +138,8 @@ impl SyncPass<'_> {
         &self.resource.spec.nacos_server.namespace
     }
 
-    /// The records of keys that this resource no longer syncs and whose sides differ. They are kept
-    /// for the resource that syncs them next.
+    /// Returns the records of out-of-sync keys that this resource no longer covers. They are kept
+    /// for the resource that covers them next.
     fn unresolved_elsewhere(&self, records: &Records, covered: &Keys) -> Records {
         let differs = |id: &ConfigId| {
             let data = object_of(&id.0).and_then(|(kind, name)| {
@@ -151,8 +153,8 @@ impl SyncPass<'_> {
         uncovered.map(|(id, record)| (id.clone(), record.handed_over())).collect()
     }
 
-    /// Adds the records that other resources have for keys without one. Such a key was synced
-    /// before, so `conflictPolicy` must not treat it as new.
+    /// Copies missing records from the baselines of other resources. Such a key was synced before,
+    /// so `conflictPolicy` must not treat it as new.
     fn inherit(
         &self,
         records: &mut Records,
@@ -195,7 +197,8 @@ impl SyncPass<'_> {
                 }
             }
         }
-        // Two resources with separate baselines would take each other's writes for edits.
+        // Leave objects to resources with precedence: two resources with separate baselines would
+        // mistake each other's writes for user edits.
         let resources = self.objects.list(Kind::Configuration, Some(namespace));
         let preceding: Vec<_> = resources
             .filter_map(|object| match object {
@@ -203,7 +206,8 @@ impl SyncPass<'_> {
                 _ => None,
             })
             .collect();
-        // During a rolling upgrade, versions without baselines copy these Secrets like any other.
+        // Skip baseline Secrets: during a rolling upgrade, older versions copy them into nacre like
+        // any other Secret.
         let baselines = group(Kind::Secret, SECRET_PREFIX);
         keys.retain(|group, _| !group.starts_with(&baselines));
         keys.retain(|group, _| {
@@ -328,7 +332,7 @@ impl SyncPass<'_> {
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut ids, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
-        // A batch would raise the version of a standalone node, and so prevent its rollback.
+        // A batch would raise the cluster version of a standalone node, and so prevent a downgrade.
         let has_batches = self.leader.position().cluster_version >= BATCHES;
         for item in items {
             let Action::Write { target: Replica::Local, .. } = item.action else { continue };
@@ -337,7 +341,8 @@ impl SyncPass<'_> {
                 content if has_batches => {
                     configs::conditional_write(namespace, id, content, current)
                 }
-                // Single writes check less, so the config is read again immediately before them.
+                // Non-batch writes have weaker preconditions, so re-read the config just before
+                // writing.
                 _ if self.configs.get(namespace, id).as_ref() != current => {
                     results.insert(id.clone(), Err(WriteError::Superseded));
                     continue;

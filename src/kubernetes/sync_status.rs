@@ -19,7 +19,7 @@ pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> Configurati
     let (mut not_ready, mut entries) = (Vec::new(), Vec::new());
     for item in items {
         let (key_status, (group, key)) = (key_status(item), &item.id);
-        // Deleted on both sides.
+        // Skip keys that are deleted on both sides.
         if key_status.md5.is_empty() && key_status.message.is_empty() {
             continue;
         }
@@ -28,7 +28,7 @@ pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> Configurati
         }
         entries.push((group, key_status));
     }
-    // Stable, so that the same keys are omitted in each pass.
+    // The sort is stable, so that the same keys are omitted in each pass.
     entries.sort_by_key(|(_, entry)| entry.ready);
     let omitted = truncate(&mut entries, |(group, entry)| {
         3 * group.len() + 2 * entry.data_id.len() + entry.message.len()
@@ -67,7 +67,7 @@ pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> Configurati
     status
 }
 
-/// Keeps the first entries that fit into a status. Returns a message that counts the others.
+/// Truncates `entries` to fit in a status. Returns a message with the number omitted, if any.
 pub fn truncate<T>(entries: &mut Vec<T>, text_bytes: impl Fn(&T) -> usize) -> Option<String> {
     let mut bytes = 0;
     let fitting = entries.iter().position(|entry| {

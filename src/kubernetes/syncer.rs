@@ -44,11 +44,11 @@ pub struct Syncer {
     pub configs: ConfigTracker,
     pub next_scan_ms: u64,
     pub counts: Arc<SyncCounters>,
-    /// By resource key.
+    /// The state of each resource, by `namespace/name`.
     pub states: BTreeMap<String, ResourceState>,
 }
 
-/// What is kept in memory between the passes of one resource.
+/// The in-memory state of one resource between sync passes.
 #[derive(Default)]
 pub struct ResourceState {
     /// The times of recent deletions, in milliseconds.
@@ -107,7 +107,7 @@ impl Syncer {
             match result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into())) {
                 Ok(()) => _ = self.cache.failures.remove(&key),
                 Err(PassError::Stopped) => return Err(Stopped),
-                // The status is left to the other cluster.
+                // Do not write the status: the other cluster owns it.
                 Err(PassError::OtherCluster(cluster)) => {
                     let (failures, is_new) = self.cache.record_failure(&key, OTHER_CLUSTER);
                     if is_new {
@@ -148,7 +148,7 @@ impl Syncer {
         state.problems.clear();
         let (api, metadata) = (&self.api, &resource.metadata);
         if metadata.is_terminating() {
-            // Configs and data stay as they are.
+            // Deleting the resource leaves its configs and objects unchanged.
             return Ok(remove_finalizer(api, Kind::Configuration, metadata, FINALIZER)?);
         }
         let mapped = self.namespaces.get(&metadata.namespace).unwrap_or_default();

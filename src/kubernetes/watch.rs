@@ -32,7 +32,7 @@ pub struct Watch {
     /// The index of this kind and namespace among the reconciler's scopes.
     pub scope: usize,
     pub kind: Kind,
-    /// `None`: all namespaces.
+    /// The watched namespace, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub label_selector: String,
     pub connection: Arc<Connection>,
@@ -57,7 +57,7 @@ impl From<ApiError> for WatchError {
 impl From<watcher::Error> for WatchError {
     fn from(error: watcher::Error) -> Self {
         let error = match error {
-            // An event was lost.
+            // An event could not be parsed and is lost, so a new list is needed.
             watcher::Error::WatchFailed(error @ kube::Error::SerdeError(_)) => {
                 return ApiError::from(error).into();
             }
@@ -68,8 +68,8 @@ impl From<watcher::Error> for WatchError {
             watcher::Error::WatchError(status) => kube::Error::Api(status).into(),
             watcher::Error::NoResourceVersion => return ApiError::other(error.to_string()).into(),
         };
-        // After any outage, etcd may have been restored. A watch from a version that is then in the
-        // future reports no error and no events.
+        // Resume only after a 429. During any other outage etcd may have been restored, and a watch
+        // from a future resource version reports neither errors nor events.
         Self { can_resume: error.status == 429, error }
     }
 }
@@ -212,8 +212,9 @@ impl Watch {
         watcher::watcher(api, config).boxed()
     }
 
-    /// A client on top of [`Connection`], so that new credentials need no new list. It also paces
-    /// the watcher, which reopens a watch that has ended without any delay or event.
+    /// Builds a `kube` client on top of [`Connection`], so that rotated credentials need no new
+    /// list. The client also paces the watcher, which would otherwise reopen an ended watch
+    /// immediately and silently.
     fn client(self: &Arc<Self>) -> kube::Client {
         let (watch, mut pacer) = (self.clone(), Pacer::default());
         let service = tower::service_fn(move |request: Request<Body>| {
@@ -225,7 +226,7 @@ impl Watch {
         kube::Client::new(service, "")
     }
 
-    /// `watch_delay` is `None` for a list request.
+    /// Sends a list request if `watch_delay` is `None`, or else a watch request after that delay.
     async fn send(
         self: Arc<Self>,
         request: Request<Body>,
