@@ -1,4 +1,4 @@
-//! The AI resources of a Nacos server that its configs and services do not carry.
+//! Finds the AI resources of a Nacos server that are not stored as configs or services.
 //!
 //! Nacos 3.0 and 3.1, and nacre, store the whole AI registry as configs and services, which the
 //! import copies. From 3.2 on, Nacos keeps metadata in the tables `ai_resource` and
@@ -8,7 +8,7 @@ use super::http::{HttpError, Method, Pair};
 use super::side::{Server, rows, text};
 use serde_json::Value;
 
-/// Page size; the maximum of some lists.
+/// Page size. Some list endpoints allow no more.
 const PAGE_ROWS: &str = "100";
 
 /// A major and a minor version of Nacos.
@@ -25,7 +25,7 @@ struct Kind {
     name_field: &'static str,
     /// The paths of one resource's versions, on Nacos and on nacre.
     versions: [&'static str; 2],
-    /// Whether the online versions are complete in configs that the import copies.
+    /// Whether online versions are fully stored in configs, which the import copies.
     has_online_configs: bool,
 }
 
@@ -77,9 +77,9 @@ const KINDS: [Kind; 5] = [
 pub struct UncopiedResources {
     /// One line for each resource that has versions which the target lacks.
     pub missing: Vec<String>,
-    /// Other limits of the import.
+    /// Notes on other AI data that the import does not copy.
     pub notes: Vec<String>,
-    /// What could not be listed, with the reason.
+    /// The resource lists that could not be read, with the reason.
     pub failures: Vec<String>,
 }
 
@@ -112,7 +112,7 @@ pub fn find_uncopied<'a>(
     Ok(remainder)
 }
 
-/// The private MCP servers of a Nacos that has scopes.
+/// Lists the private MCP servers. Empty if this Nacos release has no scopes.
 pub fn private_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, HttpError> {
     if release(&side.version).is_none_or(|release| release < KINDS[0].since) {
         return Ok(Vec::new());
@@ -178,7 +178,7 @@ fn list(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, Htt
     Ok(found)
 }
 
-/// A missing resource has no rows, and neither has a server whose AI module is disabled.
+/// Treats a missing resource or a disabled AI module as an empty list.
 fn or_empty(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpError> {
     match listed {
         Err(error) if error.is_absent() || error.status == 501 => Ok(Vec::new()),

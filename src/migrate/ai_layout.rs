@@ -13,19 +13,19 @@ pub const MCP_INDEX_GROUP: &str = "mcp-server-versions";
 pub use nacre_shards::config::class::MCP_SERVICE_GROUP;
 const AGENT_INDEX_GROUP: &str = "agent";
 
-/// Why no resource is copied if the records of a server cannot be read.
+/// The error message for resources that are not copied because a server's records cannot be read.
 pub const UNAVAILABLE: &str =
     "its scope is unknown; enable the AI registry of both servers, and log in as an administrator";
 
-/// The start of every group that the registry uses.
+/// The prefixes of all config groups that the AI registry uses.
 const GROUP_PREFIXES: [&str; 6] =
     ["agent", "mcp-", "nacre-ai-", PROMPT_INDEX_GROUP, "prompt__", "skill_"];
 
 /// Identifies a resource in a namespace: `TYPE.NAME`, as in the data ID of its record.
 pub type ResourceId = String;
 
-/// The order in which a resource is written. Without its record, an index is served as a public
-/// resource; without its contents, a record is unreadable.
+/// The order in which a resource's configs are written. An index without its record would be served
+/// as a public resource, and a record without its contents is unreadable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     Content,
@@ -50,7 +50,8 @@ pub fn is_registry_group(group: &str) -> bool {
     GROUP_PREFIXES.iter().any(|prefix| group.starts_with(prefix))
 }
 
-/// Whether the key is that of a projection, which may hold a private resource.
+/// Returns true for a projection: a config in Nacos' layout, which may belong to a private
+/// resource.
 pub fn is_projection(name: &Name) -> bool {
     ConfigClass::from_key(&name.group, &name.data_id) == ConfigClass::Projection
 }
@@ -61,7 +62,8 @@ pub fn may_be_part(Name { group, data_id, .. }: &Name) -> bool {
         || !ConfigClass::from_key(group, data_id).is_user()
 }
 
-/// Whether a config decides which resources exist and who sees them, whatever its content is.
+/// Returns true for records and MCP indexes, which control the existence and visibility of
+/// resources regardless of their content.
 pub fn is_reserved(name: &Name) -> bool {
     matches!(&*name.group, AI_RECORD_GROUP | MCP_INDEX_GROUP)
 }
@@ -90,8 +92,8 @@ pub struct Layout {
     pub deleting: BTreeSet<ResourceId>,
     /// The type and name of each resource, for messages.
     pub titles: BTreeMap<ResourceId, String>,
-    /// The resource of each group and name or name prefix. A prefix is empty or ends with a
-    /// separator.
+    /// Maps a group and a name or name prefix to the owning resource. A prefix is empty or ends
+    /// with a separator.
     owners: BTreeMap<(String, String), ResourceId>,
 }
 
@@ -130,7 +132,7 @@ impl Layout {
         keys.find_map(|key| self.owners.get(&(group.to_owned(), key.to_owned())))
     }
 
-    /// Makes each projection without a known resource a resource of its own. For a server whose
+    /// Treats each projection without a known owner as a separate resource. Used when a server's
     /// records cannot be read.
     pub fn isolate_projections(&mut self) {
         let is_unowned =

@@ -1,8 +1,8 @@
 //! The records and contents of AI resources on one server.
 //!
-//! nacre serves them only below [`STORAGE`]. Older releases lack that path and serve them as
-//! configs. Nacos has none, but keeps scopes in its tables from 3.3 on: a record is derived for
-//! each of its private MCP servers.
+//! nacre serves records and contents only under [`STORAGE`]; older releases lack that path and
+//! serve them as configs. Nacos has no records, but stores scopes in its tables from 3.3 on, so a
+//! record is derived for each of its private MCP servers.
 
 use super::ai;
 use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
@@ -17,14 +17,16 @@ use serde_json::{Value, json};
 
 const STORAGE: &str = "/v3/admin/ai/storage";
 
-/// Whether the user is not an administrator, or the registry is disabled.
+/// Returns true if the error means that the user is not an administrator or the registry is
+/// disabled.
 pub fn is_unavailable(error: &HttpError) -> bool {
     matches!(error.status, 403 | 501)
 }
 
 impl Server {
-    /// `None` if the server lacks the path. Release 0.1 reports that like a disabled registry. Its
-    /// version is read again, because an upgraded server hides the records from the config API.
+    /// Maps the error of a server without the storage path to `None`. Release 0.1 returns 501, as a
+    /// disabled registry does. The version is re-read, because the server may have been upgraded
+    /// and would then hide the records from the config API.
     fn if_supported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
         match result {
             Err(error) if error.status == 404 => Ok(None),
@@ -35,7 +37,7 @@ impl Server {
         }
     }
 
-    /// The records or the contents of a namespace.
+    /// Lists the AI records or contents of a namespace, depending on `group`.
     pub fn internal_configs(&self, namespace: &str, group: &str) -> Result<Vec<Row>, HttpError> {
         let row = |data_id, id, md5, kind| {
             let name = Name { namespace: namespace.to_owned(), group: group.to_owned(), data_id };
@@ -76,8 +78,8 @@ impl Server {
         Ok(found)
     }
 
-    /// A record or content, in the format of the config API; `null` if it does not exist. `None` if
-    /// it must be read through the config API.
+    /// Reads a record or content in the format of the config API, or `null` if it does not exist.
+    /// Returns `None` if it must be read through the config API instead.
     pub(super) fn internal_detail(&self, name: &Name) -> Result<Option<Value>, HttpError> {
         if !is_internal_group(&name.group) {
             return Ok(None);
@@ -96,9 +98,6 @@ impl Server {
 
     /// Whether a service holds the endpoints of a private MCP server, and would be public on the
     /// other server.
-    ///
-    /// # Errors
-    /// The scope cannot be read.
     pub fn withholds(&self, other: &Self, service: &ServiceName) -> Result<bool, HttpError> {
         if service.group != MCP_SERVICE_GROUP || !self.is_nacre() || other.is_nacre() {
             return Ok(false);
@@ -138,7 +137,8 @@ impl Server {
         }
     }
 
-    /// The data IDs and records of the private MCP servers of a Nacos, or of one of them.
+    /// Derives data IDs and records for the private MCP servers of a Nacos server, or only for the
+    /// data ID `only`.
     fn derived_records(
         &self,
         namespace: &str,

@@ -1,7 +1,7 @@
-//! `nacre bridge`: keeps two servers equal while clients move from one to the other.
+//! `nacre bridge`: keeps two servers in sync while clients migrate from one to the other.
 //!
-//! Ephemeral instances, service names and stored items have a thread each, so that a long list of
-//! one does not delay the others. The main thread reports their latest results.
+//! Ephemeral instances, service names and stored items each have their own thread, so that a slow
+//! listing in one does not delay the others. The main thread reports their latest results.
 
 mod access;
 pub mod conflicts;
@@ -48,12 +48,12 @@ const LINE_INTERVAL_MS: u64 = 5_000;
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
                                 namespaces, and settings of services without persistent instances";
 
-/// The two servers, and where to report.
+/// A bridge between the old and the new server.
 pub struct Bridge<'a> {
     pub sides: [&'a Server; 2],
     pub options: &'a BridgeOptions,
     pub state: &'a StateDirectory,
-    /// Files that always have the latest state, as JSON and as Prometheus metrics.
+    /// The JSON status file. Like the Prometheus `metrics` file, it is updated continuously.
     pub status: Option<&'a Path>,
     pub metrics: Option<&'a Path>,
     pub clock: Epoch,
@@ -68,8 +68,8 @@ struct LatestResults {
 }
 
 impl Bridge<'_> {
-    /// Runs until the process ends, or the new server has taken over the old one's address. Copies
-    /// stay for up to a minute then, so that a new run of the bridge finds them.
+    /// Runs until the process ends or the new server takes over the old server's address. After an
+    /// exit, copies survive for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let latest = &LatestResults::default();
@@ -77,7 +77,7 @@ impl Bridge<'_> {
             scope.spawn(|| self.list_names(latest));
             scope.spawn(|| self.copy_instances(latest));
             scope.spawn(|| self.reconcile(stored, latest));
-            // The other threads never end.
+            // Exit the process, because the other threads never return.
             std::process::exit(self.report(latest).into())
         })
     }

@@ -30,10 +30,11 @@ const ALL_NAMESPACES: &str = "*";
 /// History rows searched for the newest change of the formal config; gray releases have rows too.
 const REVISION_ROWS: usize = 50;
 
-/// History rows listed to find the first changes after a revision; Nacos returns no more.
+/// Number of history rows listed to find the first changes after a revision. This is Nacos'
+/// maximum.
 const LINEAGE_ROWS: usize = 500;
 
-/// The first changes after a revision whose content is read, with one request each.
+/// Maximum changes after a revision whose content is read, with one request each.
 const LINEAGE_READS_MAX: usize = 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ impl fmt::Display for Name {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listing {
     Visible,
-    /// Also the records, contents and encoded groups of the AI registry.
+    /// Also lists the records, contents and encoded groups of the AI registry.
     WithInternal,
 }
 
@@ -71,7 +72,8 @@ pub struct Row {
 /// A config, or a gray release of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Config {
-    /// From a server: as stored, so encrypted if it has a data key. From a file: plain text.
+    /// The content. From a server it is in stored form, so encrypted if it has a data key; from a
+    /// file it is plain text.
     pub content: String,
     pub kind: String,
     pub app_name: String,
@@ -83,8 +85,8 @@ pub struct Config {
     pub encrypted_data_key: String,
     /// The publishing user.
     pub user: String,
-    /// The md5 column, which a conditional write must name; it is stale after an SQL edit. `None`
-    /// for a config from a file.
+    /// The server's `md5` column, which a conditional write must match. Stale after an SQL edit;
+    /// `None` for a config from a file.
     #[serde(skip)]
     pub server_md5: Option<Md5>,
 }
@@ -122,8 +124,8 @@ impl Config {
         Md5::digest(&self.content)
     }
 
-    /// What is copied with the content, in a form that is equal on all servers; empty if nothing is
-    /// set. `with_usage`: see [`Server::reports_usage`].
+    /// Returns the attributes that are set, normalized so that they compare equal across servers.
+    /// For `with_usage`, see [`Server::reports_usage`].
     pub fn attributes(&self, with_usage: bool) -> BTreeMap<&'static str, String> {
         let tags: BTreeSet<_> = self.tags.split(',').map(str::trim).collect();
         let tags: Vec<_> = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
@@ -140,7 +142,7 @@ impl Config {
         set.map(|(name, value)| (name, value.trim().to_owned())).collect()
     }
 
-    /// Takes the attributes that are not set from `other`.
+    /// Fills unset attributes from `other`.
     pub fn inherit(&mut self, other: &Self) {
         for (field, inherited) in [
             (&mut self.app_name, &other.app_name),
@@ -167,7 +169,7 @@ fn may_be_encrypted(name: &Name) -> bool {
     name.data_id.starts_with("cipher-")
 }
 
-/// Servers return ids as strings or as numbers.
+/// Returns a row's ID, which servers send as a string or a number.
 fn id(row: &Value) -> String {
     row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)
 }
@@ -190,7 +192,8 @@ pub struct Revision {
 }
 
 impl Server {
-    /// Whether it returns a config's `use`, `effect` and `schema`. Nacos 3.x does not.
+    /// Returns true if the server reports a config's `use`, `effect` and `schema`. Nacos 3.x does
+    /// not.
     pub fn reports_usage(&self) -> bool {
         self.is_nacre() || self.generation == ApiVersion::V1
     }
@@ -207,14 +210,15 @@ impl Server {
             let (mut rows, total) =
                 match self.listed_page(namespace, listing, from / size + 1, size) {
                     Err(error) if error.is_too_large() && size > 1 => {
-                        // The smaller pages begin where the larger one did.
+                        // The new size must divide the old one, so that the smaller pages start at
+                        // the same offset.
                         size = if size % 2 == 0 { size / 2 } else { 1 };
                         continue;
                     }
                     page => page?,
                 };
             let found = rows.len();
-            // An older nacre lists them here too.
+            // An older nacre also returns the internal AI groups in this list.
             rows.retain(|row| !self.is_nacre() || !is_internal_group(&row.name.group));
             if found > 0 {
                 page(rows, total)?;
@@ -227,10 +231,11 @@ impl Server {
                 break;
             }
         }
-        // Records come first, so the list has every content that one of them refers to.
+        // List records before contents, so that every content that a listed record refers to is
+        // included.
         for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == Listing::WithInternal) {
             let rows = match self.internal_configs(namespace, group) {
-                // The callers that copy resources report it.
+                // Callers that copy AI resources report this error themselves.
                 Err(error) if is_unavailable(&error) => break,
                 rows => rows?,
             };
@@ -294,8 +299,8 @@ impl Server {
         Ok((found, total))
     }
 
-    /// A config that cannot be read gets the md5 of no content, so that it differs from the other
-    /// side and its error is reported for it alone.
+    /// Reads a config's MD5. An unreadable config gets the MD5 of empty content, so that it appears
+    /// to differ and its error is later reported for that config alone.
     fn stored_md5(&self, name: &Name) -> Result<Md5, HttpError> {
         match self.config(name) {
             Err(error) if error.is_retryable() => Err(error),
@@ -383,9 +388,9 @@ impl Server {
         self.http.json(Method::Delete, BETA.select(self.generation), &pairs, &[]).map(drop)
     }
 
-    /// Publishes a config, or with `beta` a release for these addresses, on the condition that the
-    /// server's md5 is `replaces`, or that it has no such config. Nacos before 2.3 ignores the
-    /// condition. Without `user` the server records the one that is logged in.
+    /// Publishes a config, or a beta release for the addresses in `beta`. The write requires that
+    /// the server's MD5 equals `replaces`, or that the config does not exist; Nacos before 2.3
+    /// ignores this condition. If `config.user` is empty, the server records the logged-in user.
     pub fn publish(
         &self,
         name: &Name,
@@ -410,7 +415,7 @@ impl Server {
         };
         let mut pairs = self.name_params(name).to_vec();
         pairs.push(("content", &config.content));
-        // Sent even if empty, because a server keeps the current values of absent ones.
+        // Send these even if empty, because servers keep the current value of an omitted parameter.
         pairs.extend([("appName", config.app_name.as_str()), (tags, config.tags.as_str())]);
         for (key, value) in [
             ("type", &config.kind),

@@ -1,7 +1,7 @@
 //! Copies each AI resource whole or not at all, and never changes one that the target has.
 //!
-//! A resource is copied if all that the target has of it equals the source. That includes what an
-//! interrupted import has left, so the next one completes it.
+//! A resource is copied only if every part that the target already has equals the source's. An
+//! import therefore completes what an interrupted import left behind.
 
 use super::ai_layout::{self, Layout, ResourceId, Stage};
 use super::ai_storage::is_unavailable;
@@ -25,7 +25,7 @@ const PRIVATE: &str = "it is private, and Nacos would publish it";
 struct Resource {
     configs: Vec<Row>,
     services: Vec<ServiceName>,
-    /// Why the target's resource stays as it is.
+    /// The reason why the resource is not copied.
     conflict: Option<String>,
     /// Set if the copy was skipped or has failed.
     is_abandoned: AtomicBool,
@@ -44,7 +44,7 @@ pub struct AiResources {
     source: Layout,
     target: Layout,
     all: BTreeMap<ResourceId, Resource>,
-    /// Why the records of a server cannot be read. No resource is copied then.
+    /// The error if a server's records cannot be read, in which case no resource is copied.
     unavailable: Option<String>,
 }
 
@@ -151,7 +151,8 @@ impl AiResources {
             let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
             let Some(is_compatible) = is_compatible? else { continue };
             let resource = self.all.entry(id).or_default();
-            // Without configs, the service would become part of the target's own resource.
+            // A service without configs on the source would become part of the target's own
+            // resource.
             if !is_compatible || resource.configs.is_empty() {
                 resource.conflict.get_or_insert_with(|| format!("service {name} differs"));
             }
@@ -164,7 +165,7 @@ impl AiResources {
         self.source.owner(group, name).or_else(|| self.target.owner(group, name))
     }
 
-    /// Whether this belongs to a resource that is not copied.
+    /// Returns true if the config or service belongs to a resource that is not copied.
     fn omits(&self, group: &str, name: &str) -> bool {
         let is_copied =
             |it: &Resource| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed);
@@ -295,7 +296,8 @@ impl AiResources {
         let record = ai_layout::record_name(&self.namespace, id);
         let has_record = resource.has_record();
         if !has_record {
-            // No conditional write detects a record that was created since the comparison.
+            // Re-read the record, because no conditional write detects one that was created since
+            // the comparison.
             let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
             if copier.with_retries(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
                 return Err(changed(&record));
@@ -343,11 +345,9 @@ fn changed(name: &Name) -> HttpError {
     HttpError::rejected(format!("config {name} changed while it was copied; try again"))
 }
 
-/// Writes `config`, if it is the listed `row` and the target still has `replaced`. Its history is
-/// not copied: an earlier record may be public. Returns false if the target has it already.
-///
-/// # Errors
-/// A request fails, or the config has changed on a server.
+/// Writes `config` if it still matches the listed `row` and the target still has `replaced`.
+/// History is not copied, because an earlier record may be public. Returns false if the target
+/// already has the config.
 pub fn copy_config(
     config: Option<Config>,
     target: &Server,

@@ -115,7 +115,7 @@ pub struct Copier<'a> {
     pub jobs: usize,
     /// Previous versions to copy per config.
     pub history: usize,
-    /// Configs that have only a beta release; no list has them.
+    /// Configs that have only a beta release, which no API lists.
     pub beta_only: &'a [Name],
     /// Items that are not copied, because they were deleted on the target.
     pub excluded: &'a BTreeSet<Item>,
@@ -156,7 +156,7 @@ struct CopyOutcome {
     beta: bool,
 }
 
-/// A config of the source, and how the lists compare; `None` if it has only a beta release.
+/// A source config and its state according to the listings; `None` if it has only a beta release.
 type Listed = (Name, Option<State>);
 
 impl Copier<'_> {
@@ -228,7 +228,8 @@ impl Copier<'_> {
         Ok(if is_equal { State::Equal } else { State::Differs })
     }
 
-    /// A file may lack attributes, so it erases none that the target has.
+    /// Reads a config from the source. A config from a file inherits unset attributes from
+    /// `existing`, because files may lack them.
     fn source_config(
         &self,
         name: &Name,
@@ -307,7 +308,8 @@ impl Copier<'_> {
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
         let listed = listed.filter(|_| !self.ai.has_config(name));
-        // Only attributes can differ then, and only an overwrite replaces them.
+        // If the listings are equal, only attributes can differ, and only `Overwrite` replaces
+        // those.
         let listed = listed.filter(|it| *it != State::Equal || self.policy == Policy::Overwrite);
         if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(should_copy)
         {
@@ -326,10 +328,11 @@ impl Copier<'_> {
         Ok(outcome)
     }
 
-    /// Each write is conditional on the one before it, so a concurrent publish is never replaced.
+    /// Copies a formal config and its history. Each write is conditional on the previous one, so a
+    /// concurrent publish is never overwritten.
     fn copy_formal(&self, name: &Name) -> Result<bool, HttpError> {
         let existing = self.target.config(name)?;
-        // It may have been removed since it was listed.
+        // The config may have been removed since it was listed.
         let Some(config) = self.source_config(name, existing.as_ref())? else { return Ok(false) };
         let mut replaces = existing.as_ref().and_then(|it| it.server_md5);
         match (existing, self.source.server()) {

@@ -101,7 +101,8 @@ fn counterpart<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Ins
     persistent(existing).find(|other| other.key() == instance.key())
 }
 
-/// A service is missing if copying it replaces nothing, as after an interrupted import.
+/// Compares a service with the target's. It counts as missing if copying it would replace nothing,
+/// as after an interrupted import.
 fn state(service: &Service, existing: Option<&Service>) -> State {
     let Some(existing) = existing else { return State::Missing };
     let is_same = has_same_settings(service, existing);
@@ -114,7 +115,7 @@ fn state(service: &Service, existing: Option<&Service>) -> State {
     if replaces { State::Differs } else { State::Missing }
 }
 
-/// Whether the target has nothing under this name that the source's service lacks or contradicts.
+/// Returns whether the target's service is a subset of the source's, with no conflicting values.
 /// `None` if the source's service has nothing to copy.
 pub fn is_compatible(
     source: &Server,
@@ -157,7 +158,7 @@ pub fn sync_namespace(
         let result = parallel::each(names, jobs, |name| sync_one(source, target, name, writer));
         for (name, result) in names.iter().zip(result) {
             match result {
-                // It was removed after it was listed.
+                // The service was removed after it was listed.
                 Ok(None) => {}
                 Ok(Some((service, existing))) => diff.count(&service, existing.as_ref()),
                 Err(error) if error.is_retryable() => return Err(error),

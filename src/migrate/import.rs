@@ -22,7 +22,7 @@ pub struct ImportOptions {
     pub policy: Policy,
     /// Only print the plan.
     pub dry_run: bool,
-    /// Only these namespaces; all if empty.
+    /// The namespaces to import; all if empty.
     pub namespaces: Vec<String>,
     /// Maximum concurrent requests.
     pub jobs: usize,
@@ -30,7 +30,7 @@ pub struct ImportOptions {
     pub history: usize,
     /// Configs that have only a beta release.
     pub beta_only: Vec<Name>,
-    /// If more deletions are planned, nothing is written.
+    /// Maximum deletions. If the plan has more, nothing is written.
     pub deletions_max: usize,
 }
 
@@ -40,7 +40,7 @@ pub struct Import<'a> {
     pub options: &'a ImportOptions,
     /// The new node's data directory, which is needed to import password hashes.
     pub node: Option<TargetNode>,
-    /// `None` for a file, or if no directory is usable.
+    /// The state directory; `None` when importing a file, or if no directory is usable.
     pub state: Option<&'a StateDirectory>,
     /// Whether a stop signal was received.
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
@@ -58,22 +58,23 @@ pub struct ImportPlan {
     accounts: Accounts,
     /// The AI resources of each of `namespaces`.
     ai: BTreeMap<String, AiResources>,
-    /// What cannot be imported, and what to do instead.
+    /// Descriptions of the data that cannot be imported, with workarounds.
     unsupported: Vec<String>,
     /// AI resources that the target lacks and no import can copy. The import is incomplete then.
     ai_missing: Vec<String>,
-    /// What cannot be compared, with the reason. The import is incomplete then.
+    /// Items that cannot be compared, with the reason. Any failure makes the import incomplete.
     failures: Vec<String>,
     warnings: Vec<String>,
-    /// What this and earlier imports have seen on the source, and the target may still have.
+    /// The items that this and earlier imports have seen on the source, and that the target may
+    /// still have.
     imported: ImportedItems,
     /// Imported items that the source no longer has but the target still has.
     removed: Vec<Item>,
     /// Imported items that the source still has but that were deleted on the target.
     deleted: BTreeSet<Item>,
-    /// Those of `deleted` that the policy does not copy again.
+    /// The subset of `deleted` that the policy does not copy again.
     excluded: BTreeSet<Item>,
-    /// What the source has and the target lacks.
+    /// Items that the source has and the target lacks.
     absent: BTreeSet<Item>,
 }
 
@@ -85,7 +86,7 @@ impl ImportPlan {
             || !self.deleted.is_empty()
     }
 
-    /// What `--conflict overwrite` deletes.
+    /// Returns the number of items that `--conflict overwrite` would delete.
     pub fn deletions(&self) -> usize {
         self.removed.len()
     }
@@ -143,7 +144,8 @@ impl Import<'_> {
         Ok(plan)
     }
 
-    /// A comparison of the target with itself would report a complete import.
+    /// Fails if source and target are the same cluster, which would falsely report a complete
+    /// import.
     fn check_distinct(&self) -> Result<(), HttpError> {
         let Some(source) = self.source.server() else { return Ok(()) };
         let id = self.target.cluster_id()?;
@@ -157,7 +159,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Also returns what could not be compared.
+    /// Compares the configs and services of a namespace. Also returns the items that could not be
+    /// compared.
     fn compare_namespace(
         &self,
         id: &str,
@@ -191,7 +194,7 @@ impl Import<'_> {
         };
         let earlier = state.imported().map_err(|it| HttpError::rejected(it.to_string()))?;
         plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
-        // The list outlasts a restore of the target, which may bring removed items back.
+        // Keep the item list after a restore of the target, which may bring removed items back.
         let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
         let is_same_pair = earlier.clusters == plan.imported.clusters;
         let copied = if is_same_pair { earlier.copied } else { BTreeSet::new() };
@@ -230,7 +233,8 @@ impl Import<'_> {
             plan.imported.items.insert(item);
         }
         let ImportedItems { items, copied, .. } = &mut plan.imported;
-        // Deleting a conflicting AI resource is the remedy, so it must not cause another conflict.
+        // Users resolve an AI conflict by deleting the target's resource, so that deletion must not
+        // cause another conflict.
         let is_in_conflict = |item: &Item| {
             item.namespace()
                 .and_then(|id| plan.ai.get(id))
@@ -240,8 +244,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Finds what the target had after an earlier import and no longer has. Copying it again would
-    /// undo a deletion or a revocation, so it is a conflict.
+    /// Finds items that were deleted on the target since an earlier import. They are conflicts,
+    /// because copying them again would undo a deletion or a revocation.
     fn plan_deleted(
         &self,
         mut copied: BTreeSet<Item>,
@@ -299,7 +303,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Lists what no import can find, and checks whether the source's tokens are valid here.
+    /// Lists the data that no import can discover, and checks whether the target accepts the
+    /// source's tokens.
     fn plan_limits(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
@@ -313,7 +318,8 @@ impl Import<'_> {
                         all clients of a lock together";
             plan.unsupported.push(text.to_owned());
         }
-        // nacre itself writes such rows to a shared database.
+        // Skip this check for an external database, to which nacre itself writes rows with the
+        // tenant `public`.
         if source.generation == ApiVersion::V1 && !self.target.has_database {
             match source.literal_public_configs() {
                 Ok(0) => {}
@@ -347,7 +353,8 @@ impl Import<'_> {
         }
     }
 
-    /// Users are left out if a server does not list them.
+    /// Plans the import of users, roles and permissions. They are skipped if a server does not list
+    /// them.
     fn plan_accounts(&self, source: &Server, plan: &mut ImportPlan) -> Option<[BTreeSet<Item>; 2]> {
         let both = Accounts::load(source).and_then(|from| Ok((from, Accounts::load(self.target)?)));
         let (mut from, existing) = match both {
@@ -457,7 +464,7 @@ impl Import<'_> {
             isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
         if self.source.server().is_some() {
-            // A new user owns nothing, so users precede their AI resources.
+            // Create users before their AI resources, because a newly created user owns nothing.
             isolate("", Ok(plan.accounts.add_to(self.target, self.node.as_ref())?))?;
         }
         let ImportPlan { configs, .. } = plan;
@@ -580,7 +587,7 @@ impl Import<'_> {
         append_section(&mut text, "deleted on the new server since an earlier import:", &deleted);
         append_section(&mut text, "failed:", &plan.failures);
         append_section(&mut text, "cannot be imported:", &plan.unsupported);
-        // Not shortened: the operator has to publish each of them.
+        // List all of them, because the operator must publish each one manually.
         if !plan.ai_missing.is_empty() {
             text.push_str(
                 "AI resources that cannot be imported; publish them on the new server:\n",

@@ -13,7 +13,7 @@ const CONFIGS_MAX: usize = 10_000_000;
 #[derive(Debug, Default)]
 pub struct Index(HashMap<[u8; 16], [u8; 16]>);
 
-/// How a config compares with the one of the same name.
+/// The result of comparing a source config with the target's config of the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
     Missing,

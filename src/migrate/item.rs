@@ -5,7 +5,7 @@ use super::services::{InstanceKey, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A key of the state files.
+/// Identifies a migrated item. Used as a key in the state files.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Item {
@@ -22,7 +22,7 @@ pub enum Item {
 }
 
 impl Item {
-    /// `None` for users, roles and permissions.
+    /// Returns the item's namespace, or `None` for users, roles and permissions.
     pub fn namespace(&self) -> Option<&str> {
         match self {
             Self::Namespace(id) => Some(id),

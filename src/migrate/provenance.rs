@@ -53,7 +53,7 @@ fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
     rows(provenance, &["overrides"]).iter().map(parse).collect()
 }
 
-/// Null if the server has no such route or resource.
+/// Maps an unsupported route or a missing resource to `null`.
 fn optional(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
     match response {
         Err(error) if error.is_absent() || error.is_unsupported_route() => Ok(Value::Null),
@@ -86,7 +86,8 @@ impl Server {
         Ok(parse_overrides(&self.provenance(name, None)?))
     }
 
-    /// Adds its override to a persistent instance, and returns the stamp of its registration.
+    /// Sets the override of a persistent instance from the server, and returns the stamp of its
+    /// registration.
     pub fn read_provenance(
         &self,
         name: &ServiceName,
@@ -99,7 +100,8 @@ impl Server {
             let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
             numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
         } else if self.has_overrides() {
-            // Health checks, restarts and the address's other services change it too.
+            // This stamp is inexact: health checks, restarts and other services at the same address
+            // change it too.
             let id = format!("{}:{}#false", instance.ip, instance.port);
             optional(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
         } else {
@@ -108,13 +110,13 @@ impl Server {
         Ok(value.map(|value| Stamp { value, is_exact: self.is_nacre() }))
     }
 
-    /// Nacos 1.x edits the registration itself.
+    /// Returns false for Nacos 1.x, which has no overrides and edits the registration itself.
     fn has_overrides(&self) -> bool {
         self.is_nacre() || !self.version.starts_with("1.")
     }
 
-    /// Sets an operator's override. Nacos can only pin both values, of which one may be the
-    /// client's, so it gets no override of a single value.
+    /// Sets an operator's override. Nacos can only override weight and `enabled` together, which
+    /// could pin a client's value, so single-value overrides are skipped there.
     pub fn set_override(
         &self,
         name: &ServiceName,

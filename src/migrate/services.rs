@@ -64,11 +64,11 @@ pub struct Instance {
     pub enabled: bool,
     pub ephemeral: bool,
     pub metadata: Metadata,
-    /// It is persistent and unhealthy, and no health check would change that. Only
+    /// True for an unhealthy persistent instance whose cluster has no health check. Only
     /// [`Server::service`] and [`Server::persistent`] set it.
     #[serde(skip)]
     pub is_marked_down: bool,
-    /// Empty unless it was read from a server that reports overrides.
+    /// The operator's override. Empty unless it was read from a server that reports overrides.
     #[serde(skip)]
     pub overridden: Override,
     /// On Nacos 1.x, the time of the registration of a persistent instance.
@@ -100,14 +100,15 @@ impl Instance {
         (self.ip.clone(), self.port, self.cluster.clone())
     }
 
-    /// Whether all copied values are equal. Each server runs its own health checks.
+    /// Returns true if all copied values are equal. Health is ignored, because each server runs its
+    /// own health checks.
     pub fn has_same_values(&self, other: &Self) -> bool {
         (self.weight, self.enabled, &self.metadata, self.is_marked_down)
             == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
     }
 
-    /// Whether it is offline or has a non-default weight. A listing does not show whether the
-    /// client or an operator set that.
+    /// Returns true if the instance is disabled or has a non-default weight. A listing does not
+    /// show whether the client or an operator set these values.
     pub fn may_be_overridden(&self) -> bool {
         !self.enabled || self.weight != 1.0
     }
@@ -476,7 +477,8 @@ impl Server {
     }
 }
 
-/// Whether the server has no such service or cluster. "User not found" is a failed login.
+/// Returns true if the error means a missing service or cluster. "User not found" is excluded,
+/// because it is a failed login.
 fn is_not_found(error: &HttpError) -> bool {
     error.is_absent() || error.text.contains("not found") && !matches!(error.status, 401 | 403)
 }

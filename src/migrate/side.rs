@@ -34,7 +34,7 @@ pub struct Server {
     pub version: String,
     /// Whether clients must authenticate.
     pub requires_login: bool,
-    /// Whether it is a nacre that stores configs in an external database.
+    /// Whether the server is a nacre that stores configs in an external database.
     pub has_database: bool,
 }
 
@@ -82,12 +82,12 @@ impl Server {
         self.product == "nacre"
     }
 
-    /// The version of the server at this address now.
+    /// Fetches the current version of the server at this address.
     pub(super) fn current_version(&self) -> Result<String, HttpError> {
         Ok(text(&self.get(STATE, &[])?, &["version"]))
     }
 
-    /// The id of the nacre cluster at this address now; `None` for Nacos.
+    /// Fetches the ID of the nacre cluster that is currently at this address; `None` for Nacos.
     ///
     /// # Errors
     /// The server is unreachable or still starting.
@@ -121,7 +121,7 @@ impl Server {
         self.http.json(Method::Get, paths.select(self.generation), pairs, &[])
     }
 
-    /// The namespace of a config in the parameters of the server's generation.
+    /// Returns the namespace parameter of a config request, for the server's API generation.
     pub fn tenant<'a>(&self, namespace: &'a str) -> Pair<'a> {
         match self.generation {
             ApiVersion::V1 if namespace == PUBLIC => ("tenant", ""),
@@ -130,7 +130,7 @@ impl Server {
         }
     }
 
-    /// The group of a config in the parameters of the server's generation.
+    /// Returns the group parameter of a config request, for the server's API generation.
     pub fn group<'a>(&self, group: &'a str) -> Pair<'a> {
         match self.generation {
             ApiVersion::V1 => ("group", group),
@@ -138,7 +138,7 @@ impl Server {
         }
     }
 
-    /// Whether it serves clients.
+    /// Returns true if the server is ready to serve clients.
     pub fn is_ready(&self) -> bool {
         match self.generation {
             ApiVersion::V1 => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),

@@ -140,7 +140,7 @@ impl StateDirectory {
         self.append(WRITE_LOG, records.as_bytes())
     }
 
-    /// What earlier imports have seen on the source.
+    /// Loads the items that earlier imports have seen on the source.
     pub fn imported(&self) -> Result<ImportedItems, StateError> {
         let with_remedy = |StateError { path, cause }| {
             let text = format!(
@@ -164,7 +164,8 @@ pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -
     format!("{record}\n")
 }
 
-/// The same two loopback addresses denote different servers in each network namespace.
+/// Returns a directory name suffix with the network namespace if both addresses are loopback,
+/// because they denote different servers in each namespace.
 fn network_suffix(bases: [&str; 2]) -> String {
     let hosts = ["://127.", "://localhost:", "://[::1]"];
     let is_loopback = bases.iter().all(|base| hosts.iter().any(|host| base.contains(host)));

@@ -93,7 +93,8 @@ impl Accounts {
         }
     }
 
-    /// All but the administrator's role and account, which an import never removes.
+    /// Returns all users, roles and permissions except the administrator's role and account, which
+    /// an import never removes.
     pub fn items(&self) -> BTreeSet<Item> {
         let users = self.users.iter().filter(|user| user.name != FIRST_ADMINISTRATOR);
         let mut items: BTreeSet<_> = users.map(|user| Item::User(user.name.clone())).collect();

@@ -28,7 +28,7 @@ pub enum Content {
 #[derive(Debug)]
 pub struct ItemState {
     pub version: Version<Digest>,
-    /// Only for a persistent instance.
+    /// The instance's provenance stamp; `None` for a config.
     pub stamp: Option<Stamp>,
     pub content: Option<Content>,
 }
@@ -42,12 +42,12 @@ impl ItemState {
     }
 }
 
-/// The digest of the values that every list shows.
+/// Hashes an instance's weight, `enabled` flag and metadata, which every list API returns.
 pub fn instance_digest(instance: &Instance) -> Md5 {
     Md5::digest(&json!([instance.weight, instance.enabled, instance.metadata]).to_string())
 }
 
-/// Reads a config or a persistent instance from the server at this position.
+/// Reads a config or a persistent instance from `sides[at]`.
 pub fn read(sides: [&Server; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
     match item {
         Item::Config(name) => {
@@ -85,14 +85,14 @@ pub fn has_equal_settings(
     }))
 }
 
-/// Content and revision come from two requests; they match if the revision is the same before and
-/// after the content was read.
+/// Reads a config with its revision. These need separate requests, so the read is retried until the
+/// revision is the same before and after the content was read.
 fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState, HttpError> {
     let mut before = side.revision(name)?;
     for _ in 0..READ_ATTEMPTS {
         let (config, after) = (side.config(name)?, side.revision(name)?);
         if after == before {
-            // Absence without a recorded deletion is data loss, which is no newer revision.
+            // A config that is absent without a recorded deletion was lost, so it gets revision 0.
             let revision = if config.is_some() || after.is_deletion { after.number } else { 0 };
             let digest = config.as_ref().map(|config| {
                 let attributes = Some(config.attributes(with_usage)).filter(|it| !it.is_empty());
@@ -107,11 +107,11 @@ fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState
     Err(HttpError::no_response("it changes faster than it can be read"))
 }
 
-/// Makes the item on the server at position `to` equal to the other one's, if it is still as in
+/// Overwrites the item on `sides[to]` with the other server's version, unless it has changed since
 /// `readings`. `is_forced` also replaces an operator's override.
 ///
-/// Only the publish of a config has a server-side condition. A change between the read here and any
-/// other write is lost from the server, but not from the history of a config.
+/// Only a config publish is conditional on the server. Any other write can overwrite a change made
+/// after the check here; a config's history still keeps that change.
 ///
 /// # Errors
 /// The item has changed, or a request fails. The write may have been applied.
@@ -125,7 +125,8 @@ pub fn write(
     let (origin, target) = (sides[1 - to], sides[to]);
     let (source, replaced) = (&readings[1 - to], &readings[to]);
     let current = read(sides, to, item)?;
-    // An inexact stamp also changes with the writes to other services at that address.
+    // Compare only exact stamps: an inexact stamp also changes with writes to other services at the
+    // same address.
     let exact = |reading: &ItemState| reading.stamp.filter(|it| it.is_exact);
     if current.version != replaced.version || exact(&current) != exact(replaced) {
         return Err(HttpError::no_response("it changed on the target before the write"));
@@ -136,12 +137,14 @@ pub fn write(
         }
         (Item::Config(name), None) => target.remove_config(name),
         (Item::Instance(name, _), Some(Content::Instance(instance))) => {
-            // The health check of a new service is part of what clients read.
+            // Copy a new service's settings first, because its health check affects what clients
+            // see.
             if target.settings(name)?.is_none()
                 && let Some(service) = origin.service(name)?
                 && let Err(error) = copy_services::copy_settings(target, &service, None)
             {
-                // The write of another instance of the batch may have created it.
+                // A concurrent write of another instance in this batch may have created the
+                // service.
                 let existing = target.settings(name)?.ok_or(error)?;
                 copy_services::copy_settings(target, &service, Some(&existing))?;
             }

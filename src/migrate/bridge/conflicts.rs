@@ -18,15 +18,16 @@ use std::{fmt, fs, io};
 const LIST_FILE: &str = "conflicts.json";
 const REQUESTS_DIR: &str = "resolve";
 
-/// Hexadecimal digits of an id.
+/// Length of a conflict ID, in hexadecimal digits.
 pub const ID_DIGITS: usize = 12;
 
-/// The reason if the server at this position has deleted an item that has no valid baseline.
+/// Returns the conflict reason for an item that server `at` deleted before a valid baseline
+/// existed.
 pub fn early_deletion(at: usize) -> String {
     format!("deleted on the {} server before a baseline existed", SIDE_NAMES[at])
 }
 
-/// The reason if the server at this position has an older state than the baseline.
+/// Returns the conflict reason for an item whose state on server `at` is older than the baseline.
 pub fn rollback(at: usize) -> String {
     format!("the {} server was restored, lost data or was edited in SQL", SIDE_NAMES[at])
 }
@@ -61,13 +62,14 @@ pub struct ConflictList {
 }
 
 impl ConflictList {
-    /// `None` if no bridge has used the directory.
+    /// Loads the list. Returns `None` if no bridge has used the directory.
     pub fn load(directory: &StateDirectory) -> Result<Option<Self>, StateError> {
         directory.load(LIST_FILE)
     }
 
     pub fn save(&self, directory: &StateDirectory) -> Result<(), StateError> {
-        // Created by the bridge, which must be able to remove the requests of any user.
+        // The bridge creates the request directory itself, so that it can remove request files of
+        // any user.
         StateDirectory(directory.0.join(REQUESTS_DIR)).create()?;
         directory.save(LIST_FILE, self)
     }
@@ -106,7 +108,7 @@ pub fn remove_request(
     }
 }
 
-/// The server to keep, by conflict id.
+/// Reads the pending requests: for each conflict ID, the server whose version to keep.
 pub fn requests(directory: &StateDirectory) -> Result<HashMap<String, Replica>, StateError> {
     let path = directory.0.join(REQUESTS_DIR);
     let entries = match fs::read_dir(&path) {

@@ -1,4 +1,5 @@
-//! The copies of one service's ephemeral instances on one server: their form, and what to change.
+//! Plans changes to the copies of one service's ephemeral instances, which the bridge registers on
+//! the other server.
 //!
 //! A copy has [`MARK`] in its metadata, by which a restarted bridge recognises it.
 
@@ -8,11 +9,11 @@ use std::collections::{HashMap, HashSet};
 /// The metadata key of a copy. Its value is the side on which the copy was made.
 pub const MARK: &str = "nacre.bridge";
 
-/// How long a copy survives without the bridge: enough to restart it.
+/// Metadata that keeps a copy alive without heartbeats for long enough to restart the bridge.
 const TTL: [(&str, &str); 2] =
     [("preserved.heart.beat.timeout", "30000"), ("preserved.ip.delete.timeout", "60000")];
 
-/// The keys that the bridge adds.
+/// The metadata keys that the bridge adds to a copy.
 pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
 
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
@@ -26,12 +27,14 @@ const LIST_LAG_MS: u64 = 1_500;
 /// How long a removed copy is remembered: servers keep its override for a minute.
 const REMOVED_TTL_MS: u64 = 120_000;
 
-/// What the bridge adds to the metadata. It adds less if the server rejects the length.
+/// How much metadata the bridge adds to a copy. It falls back to less if the server rejects the
+/// length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyForm {
     Full,
     MarkOnly,
-    /// Known to this process only. After a restart of the bridge it expires and is copied again.
+    /// No metadata is added, so only this process recognises the copy. After a bridge restart, the
+    /// copy expires and is recreated.
     Unmarked,
 }
 
@@ -45,7 +48,7 @@ enum Phase {
     Probed,
 }
 
-/// What the bridge last did at one address.
+/// The bridge's record of the copy at one address.
 #[derive(Debug, Clone)]
 pub struct CopyRecord {
     phase: Phase,
@@ -55,10 +58,12 @@ pub struct CopyRecord {
     /// The copy as registered.
     copy: Instance,
     form: CopyForm,
-    /// Another form of the copy that needs no [`CopyStep::Unmark`]: the one for which that was
-    /// sent, or the previous registration, which a list that lags still shows.
+    /// An alternative listed state of the copy that needs no [`CopyStep::Unmark`]: either the state
+    /// for which that step was already sent, or the previous registration, which a stale list still
+    /// shows.
     accepted: Option<Instance>,
-    /// It is the first copy at this address, and has not been listed as it was registered.
+    /// True for the first copy at this address, until the server lists it with the registered
+    /// values.
     is_new: bool,
 }
 
@@ -79,8 +84,8 @@ pub enum CopyStep {
     /// Removes [`BRIDGE_KEYS`] from the override of this instance. A console saves all metadata of
     /// an edited copy there, and the client that registers next would look like a copy.
     Unmark(Instance),
-    /// Copies to the original the override that already existed at this copy's address. Nacos has
-    /// no other way to show that an operator, and not the departed client, set these values.
+    /// Copies to the original an override that already existed at the copy's address. On Nacos,
+    /// this is the only way to tell that an operator set these values, not the departed client.
     Inherit(Instance),
 }
 
@@ -121,7 +126,7 @@ fn has_same_state(one: &Instance, other: &Instance) -> bool {
 }
 
 impl CopyRecord {
-    /// For a copy that an earlier run has made.
+    /// Creates the record for a copy that an earlier bridge run registered.
     pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
         let form =
             if copy.metadata.contains_key(TTL[0].0) { CopyForm::Full } else { CopyForm::MarkOnly };
@@ -151,7 +156,8 @@ fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     list.iter().filter(|it| is_copy(it)).map(|it| (it.key(), it)).collect()
 }
 
-/// The copies whose weight, `enabled` or metadata an override on their server has changed.
+/// Returns the copies whose weight, `enabled` flag or metadata was changed by an override on their
+/// server.
 pub fn edited<'a>(list: &'a [Instance], records: &Records, now_ms: u64) -> Vec<&'a Instance> {
     let is_edited = |found: &&Instance| {
         let record = records.get(&found.key()).filter(|it| it.phase == Phase::Live);
@@ -189,7 +195,7 @@ pub fn client_addresses(list: &[Instance]) -> HashSet<InstanceKey> {
     list.iter().filter(|it| !is_copy(it)).map(Instance::key).collect()
 }
 
-/// The steps after which `listed` has a copy of each original, and no other copies.
+/// Plans the steps that leave the server with a copy of each original and no other copies.
 pub fn steps<'a>(
     originals: impl Iterator<Item = &'a Instance>,
     listed: &[Instance],
@@ -221,8 +227,8 @@ pub fn steps<'a>(
     steps
 }
 
-/// The step for the copy of one original. An operator's edit of the copy stays until an operator
-/// edits the original.
+/// Plans the step that keeps the copy of one original up to date. An operator's edit of the copy is
+/// kept until an operator edits the original.
 fn maintain(
     original: &Instance,
     found: Option<&Instance>,

@@ -12,16 +12,17 @@ use std::sync::Arc;
 /// Interval of reading the namespaces and their counts.
 const COUNT_INTERVAL_MS: u64 = 3_000;
 
-/// Interval of reading all lists, which find changes that the counts and the listener miss.
+/// Interval of full listings, which find changes that the counts and the listener miss.
 const LIST_INTERVAL_MS: u64 = 300_000;
 
 /// The persistent instances of both servers, as the instance loop last listed them.
 #[derive(Debug, Default)]
 pub struct PersistentInstances {
     pub digests: HashMap<Item, [Option<Md5>; 2]>,
-    /// By server.
+    /// The unhealthy instances on each server.
     pub unhealthy: [HashSet<Item>; 2],
-    /// Changes whenever that server restarts; `None` while it is unreachable or loads its data.
+    /// A value per server that changes at each restart; `None` while the server is unreachable or
+    /// loading its data.
     pub incarnations: [Option<u64>; 2],
 }
 

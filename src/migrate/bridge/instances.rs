@@ -1,7 +1,7 @@
 //! Mirrors the ephemeral instances of each server to the other.
 //!
-//! Each round reads the lists of both sides and makes them equal, so it does not matter which
-//! change was missed.
+//! Each round compares the full lists of both servers, so missed changes are repaired by the next
+//! round.
 
 use super::access::instance_digest;
 use super::copies::{
@@ -25,8 +25,9 @@ use std::sync::Arc;
 /// been down for a minute.
 const REREGISTER_MS: u64 = 120_000;
 
-/// How long a copy of an earlier run of the bridge waits for its original, whose server may have
-/// restarted a moment ago. It gets no heartbeats meanwhile, so it is unhealthy after 30 s in all.
+/// How long a copy adopted from an earlier bridge run is kept without its original, whose server
+/// may just have restarted. The copy gets no heartbeats meanwhile, so it turns unhealthy after 30 s
+/// in total.
 const ADOPTED_MS: u64 = 15_000;
 
 /// Nacos reports that it is up before it has applied its Raft log. For this long, a persistent
@@ -49,27 +50,27 @@ const SERVICES_MAX: usize = 50_000;
 #[derive(Debug, Clone)]
 struct ListedInstance {
     instance: Instance,
-    /// `None` if only a copy of an earlier run is known.
+    /// When the instance was last listed; `None` if it is known only from a copy of an earlier run.
     at_ms: Option<u64>,
 }
 
 type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 
-/// One server, and what its own clients have registered there.
+/// The mirror's state for one server, including the instances that its clients have registered.
 struct ServerState<'a> {
     side: &'a Server,
     liveness: LivenessProbe,
-    /// The copies that the bridge has made here.
+    /// The copies that the bridge has registered on this server.
     records: HashMap<ServiceName, Records>,
     connections: Option<u64>,
     /// The instances that are not copies, as of the server's last reliable list.
     originals: Originals,
-    /// Since when it is reachable again. An instance that it has not listed since then may still
-    /// return, for [`REREGISTER_MS`], or for [`ADOPTED_MS`] if it has been up since the bridge
-    /// started.
+    /// When the server last became reachable. Instances that it has not listed since then get a
+    /// grace period: [`REREGISTER_MS`], or [`ADOPTED_MS`] if the server has been up since the
+    /// bridge started.
     since_ms: u64,
     has_been_down: bool,
-    /// Since when it is unreachable.
+    /// When the server became unreachable; `None` while it is up.
     down_since_ms: Option<u64>,
 }
 
@@ -146,7 +147,7 @@ pub struct InstanceMirror<'a> {
     is_read_only: bool,
     has_adopted: bool,
     services: BTreeSet<ServiceName>,
-    /// Since when both addresses lead to one server.
+    /// When both addresses were first found to lead to the same server.
     one_since_ms: Option<u64>,
     connections_due_ms: u64,
     failures: Vec<String>,
@@ -178,7 +179,8 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    /// Reads both sides and makes them equal. `has_one_id`: both report the same cluster id.
+    /// Reads both servers and syncs their copies. `has_one_id` is true if both report the same
+    /// cluster ID.
     pub fn round(
         &mut self,
         names: &[ServiceNames; 2],
@@ -195,7 +197,8 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
-        // The first round must know all copies of an earlier run.
+        // Wait until both servers are listed, so that the first round finds all copies of an
+        // earlier run.
         if !names.iter().all(|it| it.is_listed) {
             return self.counts();
         }
@@ -251,7 +254,7 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    /// Names the copies that differ from their originals because of an override.
+    /// Returns a report line for each copy that differs from its original because of an override.
     fn edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
@@ -307,8 +310,8 @@ impl<'a> InstanceMirror<'a> {
         found
     }
 
-    /// A round after the new server has taken over the old one's address. The old server's clients
-    /// register there; until then their copies stay.
+    /// Runs a round after the new server has taken over the old server's address. Copies are kept
+    /// until the old server's clients have re-registered.
     fn drain_copies(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
         let since_ms = *self.one_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
@@ -372,7 +375,8 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         for at in [0, 1] {
-            // It may have restarted during the requests, so an empty list may be from its next run.
+            // The server may have restarted during the requests, in which case its empty lists
+            // cannot be trusted.
             let server = &mut self.servers[at];
             if lost[at] {
                 server.mark_down(now_ms);
@@ -382,8 +386,9 @@ impl<'a> InstanceMirror<'a> {
         lists
     }
 
-    /// The instances of whole namespaces, which only 3.x can list, and whether each server is
-    /// unreachable. A service that these lists omit may still exist, so it is queried separately.
+    /// Lists the instances of whole namespaces, which only 3.x supports. Also returns whether each
+    /// server is unreachable. A service that these lists omit may still exist, so it is queried
+    /// separately.
     fn namespace_lists(&self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
         let is_third = |at: usize| servers[at].side.generation == ApiVersion::V3;
@@ -414,7 +419,7 @@ impl<'a> InstanceMirror<'a> {
         for (name, result) in names.into_iter().zip(results) {
             let is_withheld = result.unwrap_or_else(|error| {
                 self.failures.push(format!("scope of service {name}: {error}"));
-                // Mirrors outlast an outage of their server.
+                // Keep existing mirrors during an outage of the origin server.
                 !error.is_retryable() || !self.servers[to].records.contains_key(&name)
             });
             withheld.extend(is_withheld.then_some(name));
@@ -506,7 +511,8 @@ impl<'a> InstanceMirror<'a> {
             (CopyStep::Register { original, .. }, Some((clients, _))) => {
                 !clients.contains(&original.key())
             }
-            // A gRPC client has an entry of its own, next to the mirror.
+            // A gRPC client's entry is separate from the mirror's, so the mirror can still be
+            // removed.
             (CopyStep::Remove(mirror), Some((_, mirrors))) => mirrors.contains(&mirror.key()),
             _ => !replaces(step),
         });
@@ -542,7 +548,7 @@ fn execute(
         CopyStep::Heartbeat(original) if side.heartbeat(name, &original.key())? => Ok(None),
         CopyStep::Heartbeat(original) => register(original),
         CopyStep::Remove(copy) => side.deregister(name, &copy.key(), true).map(|()| None),
-        // nacre's overrides were copied while the client was there.
+        // On nacre, overrides were already copied while the client was registered there.
         CopyStep::Inherit(_) if side.is_nacre() => Ok(None),
         CopyStep::Inherit(copy) => {
             origin.set_override(name, copy, Override::from_instance(copy)).map(|()| None)
@@ -559,7 +565,8 @@ impl ServerState<'_> {
         if !self.liveness.stayed_up(now_ms) {
             self.mark_down(now_ms);
             if self.down_since_ms.is_some_and(|since| now_ms >= since + RESOLVE_AFTER_MS) {
-                // A failed lookup keeps the addresses, and the server is reported as unreachable.
+                // After a failed lookup the old addresses are kept, and the server stays
+                // unreachable.
                 let _ = self.side.http.resolver().refresh();
             }
         } else if self.down_since_ms.is_some() && self.side.is_ready() {
@@ -568,7 +575,8 @@ impl ServerState<'_> {
         }
     }
 
-    /// Whether the server is up, and has not listed the original of an adopted copy.
+    /// Returns true if the server has never been down but has not yet listed the original of an
+    /// adopted copy.
     fn awaits(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         let listed = self.originals.get(name).and_then(|originals| originals.get(key));
         !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())
@@ -605,8 +613,8 @@ impl ServerState<'_> {
             let registered: Vec<_> =
                 list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
             let addresses: HashSet<InstanceKey> = registered.iter().map(|one| one.key()).collect();
-            // A server that restarted during this round may have responded with the empty lists of
-            // its next run.
+            // A server that restarted during this round may have returned empty lists, so remove
+            // nothing in that case.
             if self.down_since_ms.is_none() {
                 let grace_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_MS };
                 let is_over = now_ms >= self.since_ms + grace_ms;
@@ -626,7 +634,8 @@ impl ServerState<'_> {
     }
 }
 
-/// Whether one side lists a copy that was made on the other one, so that both are the same server.
+/// Returns true if one address lists a copy that was registered through the other, which means that
+/// both are the same server.
 fn is_one_server(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();

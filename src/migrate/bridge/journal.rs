@@ -11,14 +11,15 @@ use std::{fs, io};
 
 const FILE: &str = "baseline.v1.jsonl";
 
-/// Superseded records, beyond one for each item, at which the file is rewritten.
+/// The file is compacted when it holds more than two records per item plus this many.
 const SUPERSEDED_MAX: usize = 1_024;
 
 /// Identifies the value of an item. Serialized as `CONTENT` or `CONTENT+ATTRIBUTES`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Digest {
-    /// The md5 of what lists show: a config's stored content, or a persistent instance's values.
+    /// The MD5 of a config's stored content or of a persistent instance's values, as lists return
+    /// them.
     pub content: Md5,
     /// The md5 of a config's attributes, or of an instance's manual health; `None` if none is set.
     pub attributes: Option<Md5>,
@@ -65,7 +66,8 @@ fn is_default(registrations: &Registrations) -> bool {
     *registrations == Registrations::default()
 }
 
-/// Earlier releases recorded no attributes. A side that is still at the recorded revision has them.
+/// Adds attributes to a baseline written by an earlier release, which recorded none. They are taken
+/// from a server that is still at the recorded revision.
 pub fn with_attributes(
     baseline: &Baseline<Digest>,
     observed: &Observation<Digest>,
@@ -85,14 +87,16 @@ pub fn with_attributes(
 pub struct Journal<'a> {
     directory: &'a StateDirectory,
     entries: HashMap<Item, Entry>,
-    /// Records since the last commit.
+    /// Encoded records that have not been committed yet.
     unwritten: Vec<u8>,
-    /// Records in the file. `None` if it may end with a partial one, so that it must be rewritten.
+    /// The number of records in the file. `None` if the file may end with a partial record and must
+    /// be rewritten.
     records: Option<usize>,
 }
 
 impl<'a> Journal<'a> {
-    /// Reads the file. A partial last line, which a crash leaves, was never committed.
+    /// Loads the journal. Ignores a partial last line left by a crash, because it was never
+    /// committed.
     pub fn open(directory: &'a StateDirectory) -> Result<Self, StateError> {
         let path = directory.0.join(FILE);
         let bytes = match fs::read(&path) {

@@ -1,8 +1,8 @@
 //! Checks in the servers' histories that a change of a config descends from its baseline.
 //!
-//! A newer revision alone does not prove that. A server that was restored issues new revisions for
-//! edits of its outdated content, and an outdated baseline does not know that the target has
-//! already had the change and was rolled back since.
+//! A newer revision alone is no proof. A restored server issues new revisions for edits of outdated
+//! content, and an outdated baseline cannot show that the target already had the change and has
+//! since reverted it.
 
 use super::journal::Digest;
 use super::options::index;
@@ -11,7 +11,7 @@ use crate::http::HttpError;
 use crate::side::Server;
 use nacre_reconcile::{Baseline, Conflict, Decision, Observation, Replica, decide};
 
-/// The conflict that forbids the write which [`decide`] allows, if there is one.
+/// Returns a conflict if the histories forbid the write that [`decide`] allows.
 pub fn check(
     sides: [&Server; 2],
     name: &Name,
@@ -38,7 +38,7 @@ pub fn check(
     if !has_held(source, replaced)? {
         return Ok(Some(Conflict::RolledBack(source)));
     }
-    // History rows are compared by content, so they say nothing about a change of attributes.
+    // History rows are compared by content, so they cannot detect a reverted change of attributes.
     let written = observed.version(source).digest.filter(|it| it.content != replaced.content);
     let was_reverted = written.map(|digest| has_held(target, digest)).transpose()?;
     Ok((was_reverted == Some(true)).then_some(Conflict::BothChanged))

@@ -11,7 +11,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Age at which a connection is replaced. Servers close one that is idle for 10 s or longer.
 const CONNECTION_AGE_MAX_MS: u64 = 4_000;
 
-/// The connection to one server.
+/// An idle TCP connection to one server, used to detect restarts.
 pub struct LivenessProbe {
     resolver: PinnedResolver,
     stream: Option<TcpStream>,
@@ -81,7 +81,7 @@ mod tests {
         let (first, _) = listener.accept().unwrap();
         assert!(alive.stayed_up(100));
         drop(first);
-        // The end of the connection arrives a moment later.
+        // The connection close is observed with a short delay.
         while alive.stayed_up(200) {
             std::thread::yield_now();
         }

@@ -1,4 +1,4 @@
-//! What the bridge may write.
+//! Options that control what the bridge may write.
 
 use crate::http::HttpError;
 use crate::side::Server;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const REPLICAS: [Replica; 2] = [Replica::Remote, Replica::Local];
 pub const SIDE_NAMES: [&str; 2] = ["old", "new"];
 
-/// Configs of a namespace that are compared to detect a shared database.
+/// Number of configs per namespace sampled to detect a shared database.
 const SAMPLE_ROWS: usize = 20;
 
 /// The position of a server in a pair.
@@ -17,7 +17,8 @@ pub fn index(replica: Replica) -> usize {
     usize::from(replica == Replica::Local)
 }
 
-/// Where configs and persistent instances are copied. Ephemeral instances always go both ways.
+/// The sync direction of configs and persistent instances. Ephemeral instances are always mirrored
+/// both ways.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {
@@ -44,10 +45,10 @@ pub struct BridgeOptions {
     pub mode: Mode,
     /// Resolve conflicts in favour of [`Mode::winner`].
     pub overwrite: bool,
-    /// Deletions in a minute beyond which all wait for confirmation.
+    /// Maximum deletions per minute. Above it, all deletions wait for confirmation.
     pub deletions_max: usize,
     pub dry_run: bool,
-    /// Namespaces to include although no list has them.
+    /// Additional namespaces to sync that the servers do not list.
     pub namespaces: Vec<String>,
     /// Concurrent requests, for instances and for configs.
     pub jobs: usize,

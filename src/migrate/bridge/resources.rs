@@ -28,7 +28,7 @@ use std::io::{self, Write as _};
 
 const BASELINES: &str = "ai-resources.json";
 
-/// Interval of listing the records, and of repeating what has failed.
+/// Interval of listing the records and retrying failures.
 const POLL_INTERVAL_MS: u64 = 3_000;
 
 /// The window of [`BridgeOptions::deletions_max`].
@@ -54,14 +54,15 @@ enum Problem {
 struct Namespace {
     /// A digest of the records of both servers, or why they cannot be listed.
     records: Option<Result<Md5, String>>,
-    /// Changed configs in the registry's groups, until their resource is known.
+    /// Changed configs in the registry's groups that have not been assigned to a resource yet.
     changed: BTreeSet<Name>,
     is_due: bool,
     problems: Vec<Problem>,
 }
 
 impl Namespace {
-    /// Why the scopes of its resources are unknown.
+    /// Returns the error from listing the records, which leaves the scopes of the resources
+    /// unknown.
     fn error(&self) -> Option<&String> {
         self.records.as_ref()?.as_ref().err()
     }
@@ -76,7 +77,7 @@ pub struct ResourceReconciler<'a> {
     /// The configs in the registry's groups that an import has seen on each server.
     imported: [BTreeSet<Name>; 2],
     namespaces: BTreeMap<String, Namespace>,
-    /// Read by [`Self::scan`] for [`Self::reconcile`].
+    /// The namespace snapshots that [`Self::scan`] has read for [`Self::reconcile`].
     snapshots: Vec<(String, Snapshot<'a>)>,
     requests: HashMap<String, Replica>,
     deleted_ms: VecDeque<u64>,
@@ -135,7 +136,7 @@ impl<'a> ResourceReconciler<'a> {
         }
     }
 
-    /// Call at the start, and after a server was restored or replaced.
+    /// Resets the cached state. Call it at startup, and after a server was restored or replaced.
     pub fn restart(&mut self, clusters: Clusters, imported: &ImportedItems) {
         let name = |item: &Item| match item {
             Item::Config(name) if ai_layout::is_registry_group(&name.group) => Some(name.clone()),
@@ -194,11 +195,11 @@ impl<'a> ResourceReconciler<'a> {
         }
     }
 
-    /// Lists the records of a namespace, which no listener reports.
+    /// Polls the AI records of a namespace, because config listeners do not report their changes.
     fn poll(&mut self, id: &str) {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
         let is_denied = |error: &String| error.starts_with(ai_layout::UNAVAILABLE);
-        // Without resources, a denied request is not retried.
+        // Do not retry a denied request unless the namespace has resources.
         if namespace.error().is_some_and(is_denied) && namespace.problems.is_empty() {
             return;
         }
@@ -212,7 +213,7 @@ impl<'a> ResourceReconciler<'a> {
             _ if is_unavailable(&cause) => format!("{}: {cause}", ai_layout::UNAVAILABLE),
             _ => cause.to_string(),
         });
-        // An empty namespace need not be read at the start.
+        // On the first poll, a namespace without records counts as unchanged.
         let previous = namespace.records.replace(records.clone());
         let has_changed = previous.map_or(!listed.trim().is_empty(), |it| it != records);
         let has_failed = namespace.problems.iter().any(|it| matches!(it, Problem::Failure(_)));
@@ -297,7 +298,8 @@ impl<'a> ResourceReconciler<'a> {
         Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
     }
 
-    /// [`plan::plan`], with the evidence of the servers and of imports.
+    /// Calls [`plan::plan`], using the servers' histories and earlier imports to detect deletions
+    /// and rollbacks.
     fn plan(
         &self,
         Pass { snapshot, pauses_deletions, .. }: &Pass<'_>,
@@ -402,7 +404,8 @@ struct Pass<'a> {
     now_ms: u64,
 }
 
-/// Its ID depends on both states, so a request never applies to content that was not listed.
+/// Builds a conflict. Its ID hashes both states, so a resolution never applies to content that the
+/// user has not seen.
 fn conflict(title: &str, reason: &str, parts: &[Parts; 2]) -> Conflict {
     let digest = |parts: &Parts| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));

@@ -1,8 +1,8 @@
 //! Finds the configs that have changed on one server.
 //!
-//! The listening request of 1.x clients names known configs whose md5 differs. New names come from
-//! the list of a namespace, which is read when its count differs. The results are hints only: every
-//! decision reads the config itself.
+//! The 1.x listener request reports known configs whose MD5 has changed. New configs are found by
+//! listing a namespace when its count changes. The results are only hints: every decision re-reads
+//! the config.
 
 use crate::configs::{Listing, Name};
 use crate::http::{HttpError, Method};
@@ -12,17 +12,18 @@ use nacre_proto::long_poll::{FIELD_SEPARATOR, RECORD_SEPARATOR};
 use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Configs of one listening request, as the SDKs send them.
+/// Maximum configs per listener request, as in the SDKs.
 const LISTEN_BATCH_MAX: usize = 3_000;
 
-/// Configs of one namespace: some 200 bytes of memory each.
+/// Maximum configs per namespace. Each takes about 200 bytes of memory.
 const CONFIGS_MAX: u64 = 1_000_000;
 
 /// The md5 of each config of one server, by namespace.
 pub struct Scanner<'a> {
     side: &'a Server,
     cache: BTreeMap<String, HashMap<Name, Md5>>,
-    /// Namespaces in which the listening request fails, as all do on Nacos 3.2. They are listed.
+    /// Namespaces that are polled by listing, because the listener request fails for them, as it
+    /// always does on Nacos 3.2.
     polled: BTreeSet<String>,
 }
 
@@ -39,7 +40,7 @@ impl<'a> Scanner<'a> {
         self.cache.get(&name.namespace)?.get(name).copied()
     }
 
-    /// Records what a read or write of the config found.
+    /// Updates the cached MD5 after the config was read or written.
     pub fn update(&mut self, name: &Name, md5: Option<Md5>) {
         let Some(cache) = self.cache.get_mut(&name.namespace) else { return };
         match md5 {
@@ -87,7 +88,8 @@ impl<'a> Scanner<'a> {
         {
             match names {
                 Ok(names) => changed.extend(names),
-                // The list replaces the request, and reports the error if it has the same cause.
+                // Fall back to listing the namespace, which reports the error if it has the same
+                // cause.
                 Err(_) => self.polled.extend([batch[0].0.namespace.clone()]),
             }
         }

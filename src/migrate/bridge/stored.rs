@@ -1,4 +1,5 @@
-//! Reconciles what the servers store, configs and persistent instances, against their baselines.
+//! Reconciles the stored items of both servers (configs and persistent instances) against their
+//! baselines.
 
 mod observed;
 mod plan;
@@ -32,14 +33,14 @@ const BATCH_ITEMS: usize = 64;
 
 const SCAN_INTERVAL_MS: u64 = 900;
 
-/// Bounds of the backoff between two reads of an item that is not in sync.
+/// Minimum backoff between reads of an item that is not in sync.
 const RETRY_MS_MIN: u64 = 900;
 const RETRY_MS_MAX: u64 = 60_000;
 
 /// The window of [`BridgeOptions::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
 
-/// The file of the deletions that await confirmation. A restart must not release them.
+/// The file that stores paused deletions, so that a restart does not release them.
 const PAUSED_FILE: &str = "paused.json";
 
 /// Why a round could not finish. The next round continues it.
@@ -79,7 +80,7 @@ pub struct StoredReport {
     pub removed: [u64; 2],
     /// Items that differ, for any reason.
     pub differing: usize,
-    /// Items that the lists show as equal, and that have not been read yet.
+    /// Number of items that appear equal in the lists but have not been read yet.
     pub unrecorded: usize,
     pub conflicts: Vec<Conflict>,
     pub paused_deletions: usize,
@@ -88,7 +89,7 @@ pub struct StoredReport {
     pub skipped: Vec<String>,
     /// The skipped changes that leave the servers in a different state than the options require.
     pub unmet: usize,
-    /// Differences in what the bridge does not synchronize.
+    /// Differences in data that the bridge does not synchronize.
     pub unsynced: Vec<String>,
     /// Why comparing is currently stalled.
     pub stalled_by: Option<String>,
@@ -104,13 +105,13 @@ enum Cause {
         write: String,
         is_unmet: bool,
     },
-    /// It is read again before anything is decided.
+    /// The item needs a second read before a decision is made.
     Unconfirmed,
 }
 
 struct Problem {
     cause: Cause,
-    /// The [`conflicts::id`] of the last observation, and when that was first made.
+    /// The [`conflicts::id`] of the latest observed state, and when that state was first seen.
     first_seen: Option<(String, u64)>,
     delay_ms: u64,
     due_ms: u64,
@@ -128,7 +129,7 @@ pub struct StoredReconciler<'a> {
     clusters: Option<[Option<ClusterId>; 2]>,
     /// Namespaces and persistent instances that an import has copied.
     imported: BTreeSet<Item>,
-    /// Items to read: those that differ, then those that the lists show as equal.
+    /// Read queues by priority: first items that differ, then items that appear equal in the lists.
     queues: [BTreeSet<Item>; 2],
     sweep: Sweep,
     /// Services and clusters whose settings differ.
@@ -245,7 +246,8 @@ impl<'a> StoredReconciler<'a> {
         Ok([self.sides[0].cluster_id()?, self.sides[1].cluster_id()?])
     }
 
-    /// The cluster of new baselines. An older nacre has no id; revisions alone protect it.
+    /// Returns the cluster ID for new baselines. An older nacre has no ID, so only revisions detect
+    /// its restores.
     fn cluster(&self) -> ClusterId {
         self.clusters.and_then(|ids| ids[1]).unwrap_or(ClusterId(0))
     }
@@ -278,7 +280,7 @@ impl<'a> StoredReconciler<'a> {
         Some(&entry.baseline).filter(|it| it.cluster == self.cluster())
     }
 
-    /// Queues what has changed, what is due again, and what users want resolved.
+    /// Queues changed items, items due for a retry, and conflicts that a user has resolved.
     fn scan(
         &mut self,
         clusters: [Option<ClusterId>; 2],
@@ -309,7 +311,8 @@ impl<'a> StoredReconciler<'a> {
             changes.notified.extend(self.paused.iter().cloned());
         }
         self.resources.scan(&mut self.discovery, &mut changes, now_ms);
-        // A copy can be lost again between two lists, so a difference counts without a change.
+        // Queue every differing instance, even if its digests are unchanged: a copy can be written
+        // and lost again between two listings.
         let differing = instances.digests.iter().filter(|(_, [old, new])| old != new);
         let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));
         changes.listed.extend(unnoticed.map(|(item, _)| item.clone()));
@@ -330,8 +333,8 @@ impl<'a> StoredReconciler<'a> {
         Ok(self.resources.reconcile(&self.requests, now_ms)?)
     }
 
-    /// A server that has restarted may have been restored, so its instances are read again. That
-    /// includes deleted ones, which no list has.
+    /// Re-reads all instances after a server restart, because the server may have been restored.
+    /// This includes deleted instances, which no list returns.
     fn detect_restarts(&mut self, incarnations: [Option<u64>; 2]) {
         for (at, incarnation) in incarnations.into_iter().enumerate() {
             if incarnation != self.discovery.instances.incarnations[at] {
@@ -355,8 +358,8 @@ impl<'a> StoredReconciler<'a> {
         Ok(())
     }
 
-    /// Creates a namespace on the other server, unless both have had it, or an import has
-    /// created it for a namespace that was only used.
+    /// Creates missing namespaces on the other server. Skips those that both servers have had, and
+    /// those that an import created for a namespace that was used but never created.
     fn create_namespaces(&mut self, created: &[Vec<Namespace>; 2]) -> Result<(), RoundError> {
         for (from, to) in [(0, 1), (1, 0)] {
             for namespace in &created[from] {
@@ -537,7 +540,8 @@ impl<'a> StoredReconciler<'a> {
         self.problems.insert(item.clone(), problem);
     }
 
-    /// Turns unconfirmed deletions into conflicts if there are too many, or others wait already.
+    /// Turns unconfirmed deletions into conflicts if there are too many, or if other deletions are
+    /// already paused.
     fn pause_mass_deletion(&mut self, writes: &mut Vec<PlannedWrite>, now_ms: u64) {
         self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
         let is_counted =
@@ -561,7 +565,7 @@ impl<'a> StoredReconciler<'a> {
         let mut records = String::new();
         for write @ PlannedWrite { observed, target, .. } in &writes {
             let Observed { item, id, readings, seen, .. } = observed;
-            // Until the write is done the item must stay due, also if the state cannot be saved.
+            // Keep the item due until the write is done, even if the state cannot be saved.
             self.postpone(item, Cause::Unconfirmed, Some(id), now_ms);
             let (at, action) = (index(*target), write.action());
             records += &write_record(action, SIDE_NAMES[at], item, &json!(readings[at].content));
@@ -599,8 +603,9 @@ impl<'a> StoredReconciler<'a> {
             if write.is_deletion() { &mut self.report.removed } else { &mut self.report.copied };
         counts[at] += 1;
         let source = seen.version(write.target.other());
-        // The server has stored other attributes, such as a type that it knows. They must not be
-        // copied back as a user's change, so the write stays pending and becomes a conflict.
+        // The server may store different attributes, for example by normalizing the type. These
+        // must not be copied back as a user's change, so the write stays pending and becomes a
+        // conflict.
         let content = |digest: Option<Digest>| digest.map(|it| it.content);
         let is_altered = |it: &ItemState| {
             it.version != *seen.version(write.target)

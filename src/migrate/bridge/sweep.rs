@@ -1,11 +1,11 @@
-//! Rereads all items round-robin. No list or listener shows a change of a config's attributes or of
-//! a service's settings, or a registration with equal content.
+//! Re-reads all items round-robin, to find changes that no list or listener reports: config
+//! attributes, service settings, and re-registrations with equal content.
 
 use super::journal::Journal;
 use crate::ai_layout::may_be_part;
 use crate::item::Item;
 
-/// Configs, and as many persistent instances, that each scan adds.
+/// Number of configs, and of persistent instances, that are re-read per scan.
 const ITEMS_PER_SCAN: usize = 8;
 
 /// The configs and the instances that the current pass has not read yet.

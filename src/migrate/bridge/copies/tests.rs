@@ -117,7 +117,7 @@ fn edited_copy_is_kept_reported_and_unmarked() {
 }
 
 #[test]
-fn a_marked_instance_of_unknown_origin_is_removed_only_if_the_mark_is_no_override() {
+fn unknown_marked_instance_is_removed_only_if_unmarking_has_no_effect() {
     let (marked, records) = ([full(&instance(1))], &mut Records::new());
     assert_eq!(round(records, &[], &marked, 0), [CopyStep::Unmark(marked[0].clone())]);
     assert_eq!(round(records, &[], &marked, 1), []);

@@ -16,9 +16,10 @@ pub type Clusters = [Option<ClusterId>; 2];
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Baseline {
-    /// The servers that it is valid for.
+    /// The cluster IDs of the servers for which this baseline is valid.
     pub clusters: Clusters,
-    /// Empty after a deletion, which keeps a restore from bringing the resource back.
+    /// The resource's configs. Empty after a deletion, so that a restore cannot bring the resource
+    /// back.
     pub configs: Parts,
     pub nacos_revision: u64,
 }
@@ -26,13 +27,13 @@ pub struct Baseline {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
     InSync,
-    /// Copy from the server at this position.
+    /// Copy from the server with this index: 0 is old, 1 is new.
     CopyFrom(usize),
     Conflict(String),
 }
 
-/// Decides by the rules for configs. `was_deleted` is true for a server that lacks the resource and
-/// is known to have had it; it is used only without a valid baseline.
+/// Plans one resource by the same rules as a config. `was_deleted` is true for a server that lacks
+/// the resource but is known to have had it; it is used only without a valid baseline.
 pub fn plan(
     baseline: Option<&Baseline>,
     clusters: Clusters,
@@ -51,7 +52,7 @@ pub fn plan(
         }
         (_, [true, false]) if sides[0].is_empty() => 1,
         (_, [false, true]) if sides[1].is_empty() => 0,
-        // What a restored server has may have been changed or deleted since the backup.
+        // The resource on a restored server may have been changed or deleted since the backup.
         (_, [true, false] | [false, true]) => return conflict(Conflict::ClusterChanged),
         _ => match changed_side(&Parts::new(), sides) {
             Some(from) => from,
@@ -64,8 +65,8 @@ pub fn plan(
     }
 }
 
-/// The only server that has changed the configs that differ. Configs that are equal already do not
-/// count, so an interrupted copy is continued.
+/// Returns the server that changed the differing configs, if only one did. Configs that are already
+/// equal are ignored, so an interrupted copy resumes.
 fn changed_side(baseline: &Parts, sides: &[Parts; 2]) -> Option<usize> {
     let [old, new] = sides;
     let differing = || old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_is_never_merged() {
+    fn changes_on_both_sides_conflict_instead_of_merging() {
         let conflict = || Plan::Conflict(Conflict::BothChanged.to_string());
         for (base, old, new, expected) in [
             ("", "r1 a1", "r1 a1", Plan::InSync),

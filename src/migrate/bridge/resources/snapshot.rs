@@ -1,4 +1,4 @@
-//! The AI resources of one namespace on both servers, and the copy of one of them.
+//! A snapshot of one namespace's AI resources on both servers, and copying a resource between them.
 
 use super::super::journal::Digest;
 use super::plan::Parts;
@@ -53,8 +53,8 @@ impl<'a> Snapshot<'a> {
         Ok(Self { sides, namespace: namespace.to_owned(), layouts, resources })
     }
 
-    /// Whether a config is copied only with its resource. Applications also use the group of
-    /// prompts' mirrors.
+    /// Returns true if a config is copied only as part of its resource. A config in the prompt
+    /// index group counts only if it has an owner, because applications use that group too.
     pub fn contains(&self, name: &Name) -> bool {
         let Name { group, data_id, .. } = name;
         self.is_owned(name)
@@ -102,7 +102,7 @@ impl<'a> Snapshot<'a> {
         }
     }
 
-    /// The configs of a resource that both servers can have.
+    /// Returns the configs of a resource on server `at` that both servers can store.
     fn shared(&self, at: usize, id: &ResourceId) -> Vec<&Row> {
         let configs = self.resources.get(id).map_or(&[][..], |configs| &configs[at]);
         let is_shared =
@@ -180,7 +180,7 @@ impl<'a> Snapshot<'a> {
         Ok(replaced.into())
     }
 
-    /// Makes the resource on the other server equal to that on `from`. The record follows its
+    /// Copies a resource from server `from` to the other server. The record is written after its
     /// contents, and exists as long as any config in Nacos' layout does.
     pub fn copy(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
         let (to, desired) = (1 - from, self.shared(from, id));
@@ -211,7 +211,8 @@ impl<'a> Snapshot<'a> {
         stages(Stage::Content..=Stage::Content).try_for_each(remove)
     }
 
-    /// Replaces a record that the source lacks. The registry then serves Nacos' layout.
+    /// Builds the tombstone that replaces a record which the source lacks. The registry then serves
+    /// the resource from Nacos' layout.
     fn tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {
         let mut record = self.record(at, id).cloned().unwrap_or_default();
         let is_online = rows(&record, &["versions"]).iter().all(|it| it["status"] == "online");

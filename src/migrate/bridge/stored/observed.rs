@@ -18,13 +18,14 @@ pub struct Observed {
     pub id: String,
     pub readings: [ItemState; 2],
     pub seen: Observation<Digest>,
-    /// What [`lineage::check`] has found.
+    /// The result of [`lineage::check`].
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
-    /// Its valid baseline, after [`journal::with_attributes`].
+    /// The item's valid baseline, completed by [`journal::with_attributes`].
     pub baseline: Option<Baseline<Digest>>,
-    /// It is an instance on both servers, whose service or cluster has different settings there.
+    /// True for an instance on both servers whose service or cluster settings differ between them.
     pub settings_differ: bool,
-    /// It is the address of a private MCP server, and would be public on this server.
+    /// The server that must not get this instance, because it is the address of a private MCP
+    /// server and would be public there.
     pub withheld_from: Option<usize>,
 }
 

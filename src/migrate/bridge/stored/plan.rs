@@ -1,4 +1,5 @@
-//! What the bridge does with one item: [`decide`], and the evidence that only the bridge has.
+//! Plans the action for one item, from [`decide`] and the additional evidence that only the bridge
+//! has.
 
 use crate::bridge::access::ItemState;
 use crate::bridge::conflicts;
@@ -17,13 +18,13 @@ pub struct Evidence<'a> {
     pub old_cluster: Option<ClusterId>,
     /// An earlier read returned the same versions.
     pub is_stable: bool,
-    /// For each server: it has not restarted since it last had the baseline's version.
+    /// For each server, true if it has not restarted since it last had the baseline's version.
     pub is_watched: [bool; 2],
     /// The histories show that the change does not descend from the baseline.
     pub lineage_conflict: Option<Conflict>,
-    /// An import has copied it, so both servers once had it.
+    /// An import has copied the item, so both servers once had it.
     pub is_imported: bool,
-    /// Its deletion waits for confirmation.
+    /// The item's deletion awaits confirmation.
     pub is_paused: bool,
     /// The server whose version a user wants to keep.
     pub request: Option<Replica>,
@@ -32,11 +33,11 @@ pub struct Evidence<'a> {
 /// Why a write is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteReason {
-    /// The baseline shows that it loses nothing.
+    /// The baseline shows that the write loses no change.
     Baseline,
-    /// `--conflict overwrite`.
+    /// `--conflict overwrite` resolves the conflict.
     Overwrite,
-    /// `nacre bridge-resolve`.
+    /// A user has resolved the conflict with `nacre bridge-resolve`.
     Request,
 }
 
@@ -72,7 +73,8 @@ pub fn plan(
         false => target(item, readings, observed, evidence),
     };
     let may_overwrite = options.overwrite && !is_replayed(winner);
-    // A one-way mode reverts the other server's changes, but keeps what only that server has.
+    // With `overwrite`, a one-way mode reverts changes on its target, but keeps items that only the
+    // target has.
     let is_reverted =
         |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
     let (target, authority) = match target {
@@ -80,7 +82,8 @@ pub fn plan(
         Err(reason) if !may_overwrite => return Plan::Conflict(reason),
         _ => (winner.other(), WriteReason::Overwrite),
     };
-    // Lists of instances lag behind writes, and have no revision that would show it.
+    // Instances need a second read, because their lists lag behind writes and have no revision that
+    // would reveal the lag.
     let needs_second_read =
         authority == WriteReason::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && observed.version(target.other()).digest.is_none() {
@@ -92,7 +95,7 @@ pub fn plan(
     }
 }
 
-/// The server to write to, or the reason of the conflict. The versions differ.
+/// Returns the server to write to, or the reason for the conflict. The two versions must differ.
 fn target(
     item: &Item,
     readings: &[ItemState; 2],

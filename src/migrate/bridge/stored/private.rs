@@ -1,4 +1,4 @@
-//! Keeps the fixed addresses of private MCP servers off a server that has no scopes.
+//! Withholds the persistent instances of private MCP servers from a server that has no scopes.
 
 use super::observed::Observed;
 use super::{Cause, StoredReconciler};
@@ -10,8 +10,8 @@ use nacre_reconcile::instance::Registrations;
 use serde_json::json;
 
 impl StoredReconciler<'_> {
-    /// Reports an address that server `at` must not get. Removes the copy that the bridge made
-    /// there while the MCP server was public.
+    /// Reports an instance that must not be copied to server `at`. Removes any copy that the bridge
+    /// made there while the MCP server was public.
     pub(super) fn withhold(
         &mut self,
         observed: &Observed,
@@ -37,7 +37,8 @@ impl StoredReconciler<'_> {
                 Err(error) => cause = Cause::Failure(error.to_string()),
             }
         }
-        // Its absence must not be copied back as a deletion when the MCP server is public again.
+        // Reset the baseline, so that the missing copy is not synced back as a deletion if the MCP
+        // server becomes public again.
         if digest.is_none() && baseline.as_ref().is_some_and(|it| it.digest.is_some()) {
             let baseline = Baseline {
                 cluster: self.cluster(),
