@@ -59,7 +59,8 @@ const LOGGED_PARAMS: [&str; 36] = [
     "monitorIpList",
 ];
 
-/// Characters of a parameter in a record, and of any other field that a client can influence.
+/// Maximum characters of a logged parameter. Other client-controlled fields are limited to
+/// [`FIELD_CHARS_MAX`].
 const VALUE_CHARS_MAX: usize = 128;
 const FIELD_CHARS_MAX: usize = 1_024;
 
@@ -93,7 +94,7 @@ pub struct Request {
     source: Source,
     user: RefCell<String>,
     params: RefCell<String>,
-    /// For the record of the request itself.
+    /// The change to log in the request's own record.
     change: RefCell<Change>,
     /// Whether the request still needs a record of its own.
     needs_record: Cell<bool>,
@@ -105,8 +106,9 @@ pub struct Request {
 }
 
 impl Request {
-    /// `is_durable`: the request is recorded even if it submits no command. Other requests, such as
-    /// ephemeral registrations, are recorded only if they submit one or are denied.
+    /// Creates a request. If `is_durable`, it is recorded even if it submits no command. Other
+    /// requests, such as ephemeral registrations, are recorded only if they submit a command or are
+    /// denied.
     pub fn new(source: Source, is_durable: bool) -> Rc<Self> {
         Rc::new(Self {
             source,
@@ -128,7 +130,7 @@ impl Request {
         request
     }
 
-    /// The source of writes that a part of the server makes by itself.
+    /// Creates a request for writes that a server component makes on its own.
     pub fn from_component(api: &'static str) -> Rc<Self> {
         Self::new(Source { api, route: api.to_owned(), ..Source::default() }, false)
     }
@@ -192,7 +194,7 @@ impl Request {
 }
 
 impl Drop for Request {
-    /// The handler was cancelled, possibly after it had taken effect.
+    /// Records a request whose handler was cancelled, possibly after it had taken effect.
     fn drop(&mut self) {
         if self.needs_record.get() && rate_limit::admit(&self.source.from) {
             self.record(&self.change.borrow(), &Outcome::unknown("the request was cancelled"));
@@ -214,7 +216,8 @@ pub fn current() -> Option<Rc<Request>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
-/// Names what the current request changes outside the stores, such as the membership.
+/// Describes a change that the current request makes outside the stores, such as a membership
+/// change.
 pub fn describe(operation: &'static str, object: String, detail: String) {
     if let Some(request) = current() {
         *request.change.borrow_mut() = Change { operation, object, detail };
@@ -249,13 +252,13 @@ pub fn record_in_advance() {
 #[derive(Debug)]
 pub struct Submission {
     request: Rc<Request>,
-    /// Empty once they are recorded.
+    /// The changes to record. Empty once they are recorded.
     changes: Vec<Change>,
 }
 
 impl Submission {
-    /// `None` if the audit log is disabled or the command is housekeeping. A command without a
-    /// request is the server's own.
+    /// Starts auditing a command. Returns `None` if the audit log is disabled or the command is
+    /// housekeeping. A command without a request is attributed to the server.
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
         let changes =
             is_enabled().then(|| Change::from_command(command)).filter(|it| !it.is_empty())?;

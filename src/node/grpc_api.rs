@@ -1,7 +1,7 @@
 //! Translates gRPC payloads into messages for the shard.
 //!
-//! It makes no decisions: the served types, the order of rejections (`grpc-protocol.md` 4) and the
-//! responses are defined in `proto` and `shards`.
+//! This module only translates. The served types, the order of rejections (`grpc-protocol.md` 4)
+//! and the responses are defined in `proto` and `shards`.
 
 pub mod audit;
 pub(crate) mod route;
@@ -11,7 +11,8 @@ pub mod unary;
 
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 
-/// Whether a mode has a service of the typed API. `name` starts with the service's package.
+/// Returns true if the function mode enables a service of the typed API. `name` starts with the
+/// service's package.
 pub fn is_service_enabled(mode: FunctionMode, name: &str) -> bool {
     match mode.disabled() {
         Some(Module::Naming) => !name.starts_with("nacre.naming."),

@@ -20,18 +20,18 @@ use std::sync::{Arc, LazyLock};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// Jobs in the queue of one core, and those of one tenant.
+/// Maximum queued jobs per core.
 const QUEUED_MAX: usize = 256;
 const QUEUED_PER_TENANT_MAX: usize = 32;
 
-/// Time that a job may wait, and time that it may run. Together they are below the timeout of an
-/// HTTP response.
+/// Maximum time that a job may wait in the queue. Together with [`RUN_TIMEOUT`], it stays below the
+/// HTTP response timeout.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const RUN_TIMEOUT: Duration = Duration::from_secs(10);
 
 thread_local! {
     static TENANT: RefCell<Tenant> = const { RefCell::new(Tenant(0)) };
-    /// The first job is running.
+    /// This core's job queue. The job at the front is the running one.
     static QUEUE: RefCell<VecDeque<Rc<Queued>>> = RefCell::default();
 }
 
@@ -40,7 +40,7 @@ thread_local! {
 pub struct Tenant(u64);
 
 impl Tenant {
-    /// `user` is empty if the request is not authenticated.
+    /// Identifies a tenant by `user`, or by `namespace` if `user` is empty (unauthenticated).
     pub fn new(user: &str, namespace: &str) -> Self {
         static HASHER: LazyLock<ahash::RandomState> = LazyLock::new(ahash::RandomState::new);
         let namespace = if user.is_empty() { namespace } else { "" };
@@ -115,7 +115,7 @@ pub async fn run_until<T: Send + 'static>(
 
 type JobOutput = Box<dyn Any + Send>;
 
-/// Not generic, so that the queue, the timeouts and the task are compiled once for all jobs.
+/// Runs a type-erased job, so that the queue and timeout code is compiled once, not per job type.
 async fn run_erased(
     component: &'static str,
     job: Box<dyn FnOnce(Deadline) -> Option<JobOutput> + Send>,
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tenants_take_turns() {
+    fn tenants_are_scheduled_round_robin() {
         let [a, b, c] = ["a", "b", "c"].map(|user| Tenant::new(user, ""));
         let mut entries = Vec::from([a, a, a, b, b, c].map(|t| QueueEntry::new(t).unwrap()));
         let mut order = Vec::new();
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_times_out_is_a_counted_503() {
+    fn timed_out_job_is_counted_and_maps_to_a_busy_error() {
         let error = executor::run(run_until("test", |_| None::<()>)).unwrap().unwrap_err();
         assert_eq!((error, CallError::from(error).reason), (JobError::RunTimeout, ErrorKind::Busy));
         assert!(METRICS.0[2].count() >= 1);

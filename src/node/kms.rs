@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// annotations.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 - 1;
 
-/// Bytes read from the socket before a call fails.
+/// Maximum bytes read from the socket per call.
 const READ_BYTES_MAX: usize = 4 * RESPONSE_BYTES_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

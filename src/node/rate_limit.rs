@@ -23,7 +23,7 @@ pub struct Rule {
     /// Requests allowed per period.
     pub max: u32,
     pub period_ms: u32,
-    /// False: requests beyond the limit are only counted.
+    /// If true, requests over the limit are rejected; if false, they are only counted.
     pub intercepts: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct RuleStatus {
     /// Recent request rate, including rejected requests.
     pub per_second: u64,
     pub passed: u64,
-    /// Beyond the limit, and only counted.
+    /// Requests over the limit that were counted but not rejected.
     pub monitored: u64,
     pub denied: u64,
 }
@@ -56,7 +56,7 @@ impl fmt::Display for RateLimitError {
 #[derive(Debug)]
 #[repr(align(128))]
 struct Limiter {
-    /// 0: there is no rule.
+    /// The rule's period, or 0 if there is no rule.
     period_ms: AtomicU32,
     max: AtomicU32,
     intercepts: AtomicBool,
@@ -65,7 +65,7 @@ struct Limiter {
     passed: SharedCounter,
     monitored: SharedCounter,
     denied: SharedCounter,
-    /// The request total at the last rate measurement, and that rate.
+    /// The request total at the last rate measurement.
     measured: AtomicU64,
     per_second: AtomicU64,
 }
@@ -74,7 +74,7 @@ struct Limiter {
 #[derive(Debug)]
 pub struct RateLimits {
     limiters: [Limiter; Point::ALL.len()],
-    /// Connections and long polls; negative: no limit.
+    /// Maximum connections plus long polls; negative for no limit.
     connections_max: AtomicI64,
     rejected_connections: SharedCounter,
     /// Clients whose requests are logged.
@@ -97,7 +97,7 @@ impl Default for RateLimits {
 }
 
 impl RateLimits {
-    /// Counts a request.
+    /// Counts a request, and rejects it if it exceeds the point's rule.
     #[inline]
     pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), RateLimitError> {
         let limiter = &self.limiters[point as usize];

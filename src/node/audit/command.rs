@@ -12,7 +12,7 @@ use nacre_shards::key::ConfigName;
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::switches::BASELINES_ENTRY;
 
-/// Instances that one record lists.
+/// Maximum instances listed in one record.
 const INSTANCES_MAX: usize = 16;
 
 /// The fields of a record that describe what is changed.
@@ -24,8 +24,8 @@ pub struct Change {
 }
 
 impl Change {
-    /// Empty for housekeeping, which changes no user data. A batch yields one change for itself and
-    /// one for each write.
+    /// Describes the changes of a command. Returns none for housekeeping, which changes no user
+    /// data. A batch yields one change for itself and one for each write.
     pub fn from_command(command: &[u8]) -> Vec<Self> {
         let all = match Command::decode(command) {
             Ok(command @ Command::Batch(batch)) => {
@@ -78,7 +78,7 @@ fn describe(command: Command<'_>) -> Option<Description> {
         }
         Command::Identity(change) => describe_identity(change)?,
         Command::Naming(change) => describe_naming(change)?,
-        // The server's credential baselines, which are derived from password hashes.
+        // Skip the server's credential baselines, which are derived from password hashes.
         Command::SetSwitch { entry: BASELINES_ENTRY, .. } => return None,
         Command::SetSwitch { entry, value } => {
             ("switch.set", format!("switch/{entry}"), format!("value={value}"))

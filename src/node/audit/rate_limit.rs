@@ -9,11 +9,11 @@ use std::time::Instant;
 
 const WINDOW_SECONDS: u64 = 10;
 
-/// Records per window, per address and per node. One address cannot crowd out the others.
+/// Maximum records per window for one address, so that it cannot use up [`PER_NODE_MAX`].
 const PER_ADDRESS_MAX: u32 = 200;
 const PER_NODE_MAX: u32 = 2_000;
 
-/// Addresses with the same hash share a limit.
+/// Number of hash buckets. Addresses in the same bucket share a limit.
 const BUCKETS: usize = 1_024;
 
 static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new()));
@@ -33,7 +33,7 @@ pub fn metrics() -> Arc<dyn MetricSource> {
     LIMITER.clone()
 }
 
-/// The number of a window in the high half, and the count within it in the low half.
+/// A fixed-window counter: the window number in the high 32 bits, and the count in the low 32 bits.
 #[derive(Debug, Default)]
 struct WindowCounter(AtomicU64);
 

@@ -14,7 +14,8 @@ const TOLERATED_PERCENT: u64 = 10;
 /// A node keeps its clients while it exceeds the average by at most this count.
 const TOLERATED_CLIENTS: u64 = 10;
 
-/// How many clients this node redirects, and to which node, `seconds` after the previous round.
+/// Returns how many clients this node should redirect, and to which node. `seconds` is the time
+/// since the previous round.
 pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
     let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
     let total = local + others.iter().map(|(_, clients)| clients).sum::<u64>();
@@ -27,7 +28,7 @@ pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u6
     Some((limit.min(local - average), emptiest))
 }
 
-/// Rounds before the first optional redirect. An election takes less.
+/// Rounds before the first optional redirect. Longer than an election takes.
 const FIRST_PAUSE_ROUNDS: u32 = 4;
 
 /// The longest pause between optional redirects, in rounds.

@@ -35,7 +35,7 @@ pub struct Candidate<'a> {
     /// The member list, including this node.
     pub listed: &'a [String],
     pub policy: Policy,
-    /// Whether it has found a cluster before, in this run or an earlier one.
+    /// Whether this node has found a cluster before, in this run or an earlier one.
     pub is_joining: bool,
     /// The responses of the other listed nodes.
     pub hellos: &'a [&'a Hello],

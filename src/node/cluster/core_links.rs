@@ -46,7 +46,7 @@ pub enum LinkError {
     InboxFull,
 }
 
-/// Which end of which link a connection is.
+/// This node's end of a core link, with the ID of the link or connection.
 #[derive(Debug, Clone, Copy)]
 pub enum Role {
     Sender { link: u32 },
@@ -60,7 +60,7 @@ struct Inbox {
     waker: ArcSwapOption<Waker>,
 }
 
-/// What all cores share about their links; cheap to clone.
+/// The core link state that all cores share. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct CoreLinks {
     inboxes: Arc<[Inbox]>,
@@ -85,7 +85,8 @@ impl CoreLinks {
     ) -> Result<(), LinkError> {
         let inbox = &self.inboxes[usize::from(core.0)];
         inbox.connections.push((stream, role)).map_err(|_| LinkError::InboxFull)?;
-        // Pairs with the fence in `serve`: either that sees the connection, or this sees its waker.
+        // Pairs with the fence in `serve`: either `serve` sees the connection, or this thread sees
+        // its waker.
         fence(Ordering::SeqCst);
         inbox.waker.load().iter().for_each(|waker| waker.wake_by_ref());
         Ok(())
@@ -155,7 +156,8 @@ impl Shard {
         http2::receive_all(io, apply).await
     }
 
-    /// Returns what is to be sent to the peer; `None` if the link is closed.
+    /// Passes a request to the shard. Returns the bytes to send to the peer, or `None` if the link
+    /// is closed.
     async fn request(&self, request: LinkRequest) -> Option<Bytes> {
         match call_core(&self.shard_client, self.core, Request::Link(request)).await {
             Reply::Link(LinkReply::Send(bytes)) => Some(bytes),

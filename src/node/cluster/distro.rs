@@ -75,7 +75,7 @@ impl Distro {
         self.run_actions();
         let distro = self.clone();
         spawn(async move {
-            // An error means that the executor is ending, which is a stop too.
+            // An error means that the executor is shutting down, so stop in that case too.
             let _ = stop.requested(distro.core).await;
             distro.peers.borrow_mut().stop();
             distro.run_actions();
@@ -103,7 +103,8 @@ impl Distro {
         self.run_actions();
     }
 
-    /// How a member's instances arrive. `incarnation`: that of its last response.
+    /// Returns the state of replication from a member. `incarnation` is from the member's last
+    /// response.
     pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         self.peers.borrow().inbound(node, incarnation)
     }
@@ -161,7 +162,8 @@ impl Distro {
         reply.await.unwrap_or_default()
     }
 
-    /// Another node requests a core link. It may have applied the cluster version before this one.
+    /// Handles a peer's request for a core link. The peer may have applied the required cluster
+    /// version before this node.
     pub fn upgrade(self: &Rc<Self>, from: &Hello, connection: u64, upgrade: Upgrade) {
         let Some((run, slots)) = from.run().zip(upgrade.slots()) else {
             let error = LinkError::Protocol("invalid request for a core link");

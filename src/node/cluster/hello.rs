@@ -28,11 +28,11 @@ const ADDRESS_BYTES_MAX: usize = 512;
 pub struct LocalNode {
     /// Host and HTTP port, as in the member list.
     pub address: String,
-    /// Different each time the process starts.
+    /// A value that changes each time the process starts.
     pub incarnation: u64,
     /// Checksum of the configured list of members.
     pub list_checksum: u64,
-    /// Set once the node belongs to a group.
+    /// The node and cluster IDs. Set once the node belongs to a Raft group.
     pub identity: Cell<Option<Identity>>,
     /// When the grace period for clients of the previous run to reconnect ends.
     pub settles_at: Instant,
@@ -55,9 +55,10 @@ pub struct ClusterView {
     pub is_ready: bool,
     pub applied: u64,
     pub voters: u16,
-    /// Index of the entry that set its membership.
+    /// Log index of the node's current membership entry.
     pub membership_index: u64,
-    /// While the node is empty and may take part in a bootstrap: the node that should perform it.
+    /// The address of the node that should bootstrap. Set only while this node is empty and may
+    /// take part in a bootstrap.
     pub nominee: Option<String>,
     /// The node has data, and has no identity only because it is still loading it.
     pub is_loading: bool,
@@ -66,7 +67,8 @@ pub struct ClusterView {
     /// The node's memory limit in bytes, less any unusual overhead; 0 if it is not known yet.
     pub memory_limit: u64,
     pub function_mode: FunctionMode,
-    /// `None` from releases before 0.2.0, and until the node has joined.
+    /// The node's assessment of its instance lists. `None` from releases before 0.2.0, and until
+    /// the node has joined.
     pub report: Option<AssessmentReport>,
 }
 
@@ -158,7 +160,7 @@ pub enum HelloError {
 }
 
 impl Hello {
-    /// `None` while the node belongs to no cluster.
+    /// Returns the node's ID and incarnation, or `None` while it belongs to no cluster.
     pub fn run(&self) -> Option<Run> {
         Some(Run { node: self.identity?.node, incarnation: self.incarnation })
     }
@@ -188,7 +190,7 @@ impl Hello {
         let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
         bytes.put_u64_le(identity.node);
         bytes.put_u128_le(identity.cluster);
-        // The length of a list that only version 1 uses.
+        // An empty founder list, which only version 1 uses.
         bytes.put_u16_le(0);
         bytes.put_u8(u8::from(self.is_settled));
         bytes.put_u64_le(self.clients);
@@ -222,7 +224,7 @@ impl Hello {
             take_text(&mut bytes)?;
             bytes.try_get_u64_le().map_err(truncated)?;
         }
-        // The oldest nodes end here.
+        // Hellos from the oldest releases end here.
         let (is_settled, clients) = match bytes.is_empty() {
             true => (false, 0),
             false => (
@@ -409,7 +411,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_report_follows_the_fields_of_older_releases() {
+    fn assessment_report_is_encoded_after_the_fields_of_older_releases() {
         let report = AssessmentReport {
             lists: ListState::Incomplete,
             links: 1,

@@ -12,7 +12,8 @@ pub struct Lag {
 }
 
 impl Lag {
-    /// `committed`: the leader's commit index, or the highest that a responding member reports.
+    /// Updates the lag state. `committed` is the leader's commit index, or else the highest that a
+    /// responding member reports.
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;
@@ -28,7 +29,8 @@ impl Lag {
         self.is_behind &= self.target.is_some();
     }
 
-    /// Whether an entry has been unapplied for [`LAG_MAX`], and none was applied in time since.
+    /// Returns true if an entry stayed unapplied for [`LAG_MAX`] and no later entry has been
+    /// applied in time.
     pub fn is_behind(&self) -> bool {
         self.is_behind
     }
@@ -73,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_survivor_stays_ready() {
+    fn last_surviving_node_is_not_considered_behind() {
         assert_eq!(behind(&[(0, 99, 100), (2, 99, 0), (60, 99, 0)]), [false; 3]);
     }
 }

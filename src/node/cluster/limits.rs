@@ -8,10 +8,11 @@ pub const PORT_OFFSET: u16 = 1_001;
 /// Minimum secret length in bytes, to resist brute force.
 pub const SECRET_BYTES_MIN: usize = 16;
 
-/// Members in a list. Every node has links to all others.
+/// Maximum members in a member list. Every node connects to all others.
 pub const MEMBERS_MAX: usize = 32;
 
-/// Bytes of one message: the largest command, and its envelope. A longer one ends the connection.
+/// Maximum message size: the largest command plus its envelope. A longer message closes the
+/// connection.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes queued for sending on one connection. Further messages are rejected.
@@ -23,13 +24,14 @@ pub const CALLS_MAX: usize = 4_096;
 /// Requests of one connection that are handled at the same time. Further ones wait in the socket.
 pub const REQUESTS_MAX: usize = 256;
 
-/// Connections whose handshake has not ended. Further ones are closed.
+/// Maximum concurrent handshakes. Further connections are closed.
 pub const HANDSHAKES_MAX: usize = 32;
 
 /// Timeout for connecting, the TLS handshake and the hello.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Time for a connection and its handshake, after which the host's next address is tried as well.
+/// Delay after which a host's next address is tried in parallel, if the handshake has not
+/// completed.
 pub const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(500);
 
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,8 +52,8 @@ pub const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval of probing while either node is starting, and after a probe has failed.
 pub const PROBE_RETRY: Duration = Duration::from_millis(100);
 
-/// How long a majority of empty nodes waits for the other listed nodes before it bootstraps. One of
-/// those may have data.
+/// How long a majority of empty nodes waits for the remaining listed nodes, which may have data,
+/// before it bootstraps.
 pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
 /// How long a member's recorded address must time out before the member is accepted at another one.
@@ -80,12 +82,12 @@ pub const MEMBER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Time to connect a core link and have it admitted. Then the attempt is repeated.
 pub const LINK_SETUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time without data after which the receiver closes a core link. Digests arrive every 3 s. Well
-/// below the expiry of retained instances, which a closed link suspends.
+/// The receiver closes a core link after this long without data. Digests arrive every 3 s. Must be
+/// well below the retention time of instances, whose expiry is suspended while the link is closed.
 pub const LINK_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time for one message of a core link; then the link is closed. All links to a peer may share a
-/// slow network, and a dead peer is detected earlier, on the control connection.
+/// Response timeout of a core link message, after which the link is closed. It is long because all
+/// links to a peer may share a slow network; the control connection detects dead peers earlier.
 pub const LINK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The flow-control window of a core link, in bytes: one message of changes. The sender waits when

@@ -27,7 +27,7 @@ pub enum Service {
     Raft = 1,
     /// Publications of the sender's clients.
     Distro = 2,
-    /// A call of an HTTP client for which the other node is responsible.
+    /// A forwarded HTTP client call for which the receiving node is responsible.
     Call = 3,
     /// Turns the connection into a core link.
     Link = 4,
@@ -63,7 +63,7 @@ impl Links {
         self.link(address, channel).call(None, service, request, timeout).await
     }
 
-    /// What the node at `address` reports about itself now, also if it belongs to another cluster.
+    /// Fetches the current hello of the node at `address`, even if it belongs to another cluster.
     pub async fn fetch_hello(&self, address: &str) -> Option<Hello> {
         let link = self.link(address, PeerChannel::Control);
         match link.call(None, Service::Hello, &[], HELLO_TIMEOUT).await {
@@ -91,7 +91,7 @@ impl Links {
         self.local.cluster_version.get()
     }
 
-    /// Opens a connection that belongs to the caller.
+    /// Opens a dedicated connection, which the caller owns.
     pub(super) async fn open(
         &self,
         address: &str,
@@ -214,7 +214,7 @@ impl Link {
             match reader.next(stream).await {
                 Ok((number, response)) => {
                     let call = self.calls.borrow_mut().remove(&number);
-                    // It may have timed out.
+                    // The call may have timed out already.
                     call.map(|done| done.put(Ok(response)));
                 }
                 Err(error) => return error,

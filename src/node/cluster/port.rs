@@ -34,7 +34,7 @@ pub struct InboundPeer {
 pub trait Handler {
     fn handle(&self, from: &Rc<InboundPeer>, service: Service, request: Bytes) -> ResponseFuture;
 
-    /// A node requests that its connection becomes a core link.
+    /// Called when a peer asks to turn its connection into a core link.
     fn upgrade(&self, from: &InboundPeer, upgrade: Upgrade);
 
     /// Called when a peer's connection for instance changes has closed.

@@ -16,9 +16,10 @@ use std::time::Instant;
 #[derive(Debug, Clone)]
 pub struct Observation {
     pub outcome: Outcome,
-    /// When that probe began.
+    /// When the last probe began.
     pub probed_at: Instant,
-    /// Since when the same process has responded, or probes have failed in the same way.
+    /// When the current outcome was first seen: a response from the same process, or the same kind
+    /// of failure.
     pub since: Instant,
 }
 
@@ -26,11 +27,11 @@ pub struct Observation {
 pub enum Outcome {
     /// The first probe has not finished.
     Pending,
-    /// Also if the node belongs to another cluster.
+    /// The node responded. It may belong to another cluster.
     Responded(Box<Hello>),
     /// The connection was refused or closed: no node is running there, or a firewall rejects it.
     Down,
-    /// The host name does not resolve, as that of a deleted pod.
+    /// The host name does not resolve, for example because its pod was deleted.
     Unresolved,
     /// A timeout, or a routing or TLS error: a node may be running there.
     Unreachable,

@@ -10,7 +10,7 @@ use super::probe::{Observation, Observations, Outcome};
 use nacre_storage::raft::network::Routes;
 use nacre_storage::raft::store::redb_file::Identity;
 
-/// `members`: id and recorded address of each member.
+/// Resolves the current address of each member. `members` yields their IDs and recorded addresses.
 pub fn resolve<'a>(
     (own, own_address): (Identity, &str),
     members: impl Iterator<Item = (u64, &'a str)>,
@@ -29,7 +29,8 @@ pub fn resolve<'a>(
         let is_checked = |seen: &Observation| {
             at_recorded.is_some_and(|at_recorded| at_recorded.probed_at > seen.since)
         };
-        // The process at the recorded address may be configured with another name for it.
+        // Use the address that the process reports, which may be another name for the recorded
+        // address.
         let running_at = match node == own.node {
             true => Some(own_address),
             false => {
@@ -76,8 +77,9 @@ mod tests {
     use nacre_runtime::executor::now;
     use std::time::Duration;
 
-    /// Where member 2, recorded at "old", is found, and whether "new" is a copy of it. `home` was
-    /// last probed at this second; the node at "new" was first seen at second 1.
+    /// Returns the resolved address of member 2, recorded at "old", and whether "new" is a
+    /// duplicate of it. `home` is the outcome of probing "old" at second `probed_s`; "new" was
+    /// first seen at second 1.
     fn locate(home: Outcome, probed_s: u64) -> (String, bool) {
         let start = now();
         let at = |seconds| start + Duration::from_secs(seconds);

@@ -38,7 +38,7 @@ const PURPOSE: &[u8] = b"nacre cluster key 1";
 pub struct Secret {
     pub client: Arc<ClientConfig>,
     pub server: Arc<ServerConfig>,
-    /// The public keys that it accepts; the first one is its own.
+    /// The accepted public keys; the first is this node's own.
     keys: Vec<Vec<u8>>,
 }
 

@@ -48,7 +48,8 @@ impl Stream {
     }
 
     /// # Errors
-    /// The peer does not know the secret, speaks no TLS, or is too slow.
+    /// Accepts a TLS connection. Fails if the peer has another secret, does not speak TLS, or times
+    /// out.
     pub async fn accept(socket: TcpStream, secret: &Secret) -> io::Result<Self> {
         socket.set_nonblocking(true)?;
         let tls = ServerConnection::new(secret.server.clone()).map_err(io::Error::other)?;

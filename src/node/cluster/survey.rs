@@ -17,7 +17,8 @@ pub struct ClusterSurvey<'a> {
     pub listed: &'a [String],
 }
 
-/// Why a single voter must not serve with its member list. It would accept writes on its own.
+/// A conflict between a single voter's data and the nodes in its member list. The voter must not
+/// serve, because it would accept writes on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HistoryConflict {
     /// The node at this address runs another cluster.
@@ -66,8 +67,8 @@ impl<'a> ClusterSurvey<'a> {
         hellos.filter(move |hello| hello.identity.is_some_and(|id| id.cluster == cluster))
     }
 
-    /// Nodes of other clusters at the addresses of members. A single voter has no other members, so
-    /// its list counts instead.
+    /// Returns the nodes of other clusters that respond at members' addresses. A single voter has
+    /// no other members, so its configured member list is checked instead.
     pub fn foreign(&self) -> Vec<&'a Hello> {
         let status = self.status;
         let is_expected = |address: &String| {
@@ -129,7 +130,8 @@ impl<'a> ClusterSurvey<'a> {
         self.peers().find(|hello| hello.identity.is_some_and(|id| id.node == node))
     }
 
-    /// The other voters. `inbound` takes a member's id and the incarnation that has responded.
+    /// Returns the other voters. `inbound` is called with each member's ID and last reported
+    /// incarnation.
     pub fn voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
         let voter = |node: u64| {
             let hello = self.peer(node);
@@ -170,8 +172,8 @@ impl<'a> ClusterSurvey<'a> {
             .then_some(recorded)
     }
 
-    /// Whether clients with this member list may be using another cluster, which has replaced this
-    /// node's peers. `None`: unknown, keep the previous conclusion.
+    /// Returns whether another cluster has replaced this node's peers, so that clients with this
+    /// member list may be using it. `None` means unknown: keep the previous result.
     pub fn is_superseded(&self) -> Option<bool> {
         let foreign = self.foreign();
         if self.status.voters() == 1 {
@@ -210,8 +212,8 @@ mod tests {
     use std::collections::BTreeMap;
     use std::time::Duration;
 
-    /// The conflict of a node whose log ends with voter 1 and learner 2, when another node reports
-    /// a later membership with two voters.
+    /// Returns the conflict of `node`, whose log ends with voter 1 and learner 2, when another node
+    /// reports a later membership with two voters.
     fn conflict_of(node: u64) -> Option<HistoryConflict> {
         let status = Status {
             state: State::Ok,

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 pub struct TransferRequest {
     /// The member that should become the leader.
     pub address: String,
-    /// Set by the Raft core.
+    /// The result, set by the Raft core.
     pub outcome: OnceLock<Result<(), AdminError>>,
 }
 
@@ -17,7 +17,7 @@ pub struct TransferRequest {
 pub struct TransferSlot(Arc<ArcSwapOption<TransferRequest>>);
 
 impl TransferSlot {
-    /// `None` if another request is waiting.
+    /// Submits a request. Returns `None` if another request is pending.
     pub fn submit(&self, address: String) -> Option<Arc<TransferRequest>> {
         let request = Arc::new(TransferRequest { address, outcome: OnceLock::new() });
         let previous = self.0.compare_and_swap(&None::<Arc<_>>, Some(request.clone()));

@@ -95,7 +95,7 @@ pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> 
 pub struct Reader(BytesMut);
 
 impl Reader {
-    /// What was received after the last message.
+    /// Returns the bytes received after the last message.
     pub fn into_unread(self) -> BytesMut {
         self.0
     }

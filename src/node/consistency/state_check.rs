@@ -83,11 +83,13 @@ impl StateChecker {
         Ok(is_marked)
     }
 
-    /// Runs as long as the node does. `interval` is that of the checks, if this node proposes any.
+    /// Compares digests as long as the node runs. `interval` is the check interval, if this node
+    /// proposes checks.
     pub async fn run(self, interval: Option<Duration>, mut is_diverged: bool) {
         let pause = interval.map_or(QUERY_INTERVAL, |interval| QUERY_INTERVAL.min(interval / 2));
         let mut current: Option<Round> = None;
-        // A member stays in here until it matches again or is removed, even if it is unreachable.
+        // A member stays in this set until it matches again or is removed, even while it is
+        // unreachable.
         let mut mismatched = BTreeSet::new();
         loop {
             sleep(pause).await;
@@ -153,8 +155,8 @@ impl StateChecker {
 /// Whether the store in `dir` is marked as diverged.
 pub fn is_marked_diverged(dir: &Path, identity: Identity) -> io::Result<bool> {
     match fs::read(dir.join(MARKER)) {
-        // A marker with another cluster id predates a recovery, which made this data authoritative.
-        // An incomplete marker counts.
+        // Ignore a marker with another cluster ID: it predates a recovery, which made this data
+        // authoritative. A partially written marker still counts.
         Ok(bytes) => Ok(marker_text(identity).as_bytes().starts_with(&bytes)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
@@ -165,7 +167,8 @@ fn marker_text(identity: Identity) -> String {
     format!("{:032x}\n", identity.cluster)
 }
 
-/// Blocks the core for two fsyncs, once in the life of a data directory.
+/// Writes the divergence marker. Blocks the core for two fsyncs, but at most once per data
+/// directory.
 fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
     let mut file = File::create(dir.join(MARKER))?;
     file.write_all(marker_text(identity).as_bytes())?;
@@ -177,7 +180,7 @@ fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// This node has id 0 and digest 0.
+    /// Runs [`Round::is_contradicted`] for a local node with ID 0 and digest 0.
     fn is_contradicted(voters: &[&[u64]], others: &[(u64, u32)]) -> bool {
         let digest = |checksum| {
             let mut totals = Totals::default();
@@ -191,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_quorum_that_agrees_contradicts_a_node() {
+    fn node_diverges_only_if_a_quorum_agrees_on_another_digest() {
         let three: &[&[u64]] = &[&[0, 1, 2]];
         assert!(is_contradicted(three, &[(1, 7), (2, 7)]));
         assert!(!is_contradicted(three, &[(1, 0), (2, 0)]));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until the cluster version is the highest that this node agrees to.
+/// Runs until the cluster version reaches the highest that this node allows.
 pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
     while replica.cluster_version() < group.max_version() {
@@ -36,7 +36,7 @@ async fn try_raise(group: &Group<Replica>, current: u16) -> Vec<String> {
     let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);
     let blocking = roster.peers.iter().filter(|(node, _)| is_blocking(*node));
     let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
-    // A member that was added during the query has not reported its version.
+    // Require an unchanged roster: a member added during the query has not reported its version.
     if blocking.is_empty() && !roster.voters.is_empty() && group.roster() == roster {
         let version = versions.into_values().fold(group.max_version(), u16::min);
         if let Err(error) = group.put(Command::RaiseVersion { version }.encode()).await {

@@ -11,8 +11,8 @@ use nacre_shards::message::Message;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// The audited request for a payload that was translated to `message`. `None` for reads, and for
-/// allowed writes that end with their connection.
+/// Builds the audit request for a payload that was translated to `message`. Returns `None` for
+/// reads, and for permitted writes of state that ends with the connection.
 #[inline]
 pub fn request(
     authenticator: &Authenticator,

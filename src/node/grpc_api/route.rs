@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_exact() {
+    fn only_exact_paths_match_a_method() {
         assert_eq!(method(b"/Request/request"), Some(UNARY));
         assert_eq!(method(b"/BiRequestStream/requestBiStream"), Some(STREAM));
         for wrong in

@@ -53,7 +53,7 @@ pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
     }
 }
 
-/// Handles one message of a call. `serves`: the node has started and is not stopping.
+/// Handles one message of a call. `serves` is true if the node has started and is not stopping.
 pub fn respond(
     method: Method,
     message: &[u8],
@@ -126,7 +126,7 @@ fn is_known_service(schema: &Schema, service: &str) -> bool {
     service.is_empty() || schema.services().iter().any(|name| name == service)
 }
 
-/// Parsed on first use, because most nodes never need it.
+/// Returns the reflection schema. It is parsed on first use, because most nodes never need it.
 fn schema(mode: FunctionMode) -> &'static Schema {
     static SCHEMAS: [OnceLock<Schema>; 3] = [const { OnceLock::new() }; 3];
     SCHEMAS[mode as usize].get_or_init(|| {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_has_the_server_itself_and_every_service() {
+    fn health_list_includes_the_server_and_every_service() {
         let StandardResponse::Reply(list) = respond(LIST, &[], true) else { panic!("no reply") };
         let list = HealthListResponse::decode(&*list).expect("a list").statuses;
         assert_eq!(list.len(), schema(FunctionMode::All).services().len() + 1);

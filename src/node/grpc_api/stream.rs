@@ -67,10 +67,10 @@ mod tests {
         }
     }
 
-    /// Recorded messages: Go sends `success:false` for a success, Python acknowledges with a wrong
-    /// type.
+    /// Based on recorded messages: the Go SDK sends `success:false` on success, and the Python SDK
+    /// acknowledges with the wrong type.
     #[test]
-    fn acks_count_by_id_and_result_code_alone() {
+    fn ack_parsing_uses_only_request_id_and_result_code() {
         let go = r#"{"resultCode":200,"success":false,"requestId":"17"}"#;
         assert_eq!(ack_of("NotifySubscriberResponse", go), Some((17, true)));
         assert_eq!(ack_of("ConfigChangeNotifyResponse", go), Some((17, true)));

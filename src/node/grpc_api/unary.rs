@@ -1,5 +1,5 @@
-//! Translates unary payloads into messages for the shard, or responds immediately for the rows of
-//! `grpc-protocol.md` 4 that do not depend on the connection.
+//! Translates unary payloads into messages for the shard. Rejections that do not depend on the
+//! connection (`grpc-protocol.md` 4) are returned immediately.
 
 use super::audit::is_durable_write;
 use nacre_auth::authenticator::AuthorizeError;
@@ -37,16 +37,16 @@ pub enum Unary<'a> {
     NeedsPolicyCheck(Vec<Option<AuthzCheck>>),
     /// A request of the AI registry, handled by a task.
     Ai,
-    /// Not a payload: the gRPC call fails with this text.
+    /// The message is not a valid payload; the gRPC call fails with this text.
     Malformed(String),
 }
 
 /// How a gRPC request is authenticated.
 #[derive(Debug, Clone, Copy)]
 pub enum AuthGate<'g> {
-    /// By the core's authenticator.
+    /// The core's authenticator decides.
     Authenticator(&'g Authenticator, Now),
-    /// By the authenticator, with the decisions of the policy service.
+    /// The authenticator decides, using these decisions of the policy service.
     PolicyChecked(&'g Authenticator, Now, &'g [bool]),
     /// Already denied: the password is wrong or could not be verified.
     Denied(Denial),
@@ -154,8 +154,8 @@ fn large_request<'a>(
     request(conn, stream, kind, gate, view)
 }
 
-/// Handles a type that has a handler. Its body is parsed before permissions are checked, as in
-/// Nacos.
+/// Translates a request whose type has a handler. As in Nacos, the body is parsed before
+/// permissions are checked.
 fn request<'a>(
     conn: ConnKey,
     stream: u32,
@@ -248,7 +248,8 @@ mod tests {
         }
     }
 
-    /// `grpc-protocol.md` 4, rows 0 to 3, in that order.
+    /// Cluster-only types are rejected even before startup completes; unknown types have no handler
+    /// (`grpc-protocol.md` 4).
     #[test]
     fn connection_independent_rejections_apply_in_order() {
         let (code, text) = rejection("DistroDataRequest", false).expect("row 0 comes first");

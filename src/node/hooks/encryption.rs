@@ -57,12 +57,12 @@ pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
     aes::encrypt(key, content)
 }
 
-/// The content of a variant as a reader without an encryption plugin needs it.
+/// Returns a variant's decrypted content, for readers without an encryption plugin.
 pub fn plaintext<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
     decrypted(data_id, variant.details().encrypted_data_key, variant.content())
 }
 
-/// Decrypts a stored content. Returns it as it is if it is not encrypted, or not with this key.
+/// Decrypts stored content. Returns it unchanged if it is not encrypted with this key.
 pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a, str> {
     if key.trim().is_empty() || !uses_encryption(data_id) {
         return content;
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_algorithm_is_the_second_part_of_the_data_id() {
+    fn only_the_cipher_aes_data_id_prefix_selects_encryption() {
         for (data_id, expected) in [
             ("cipher-aes-app.yaml", true),
             ("cipher-aes", true),

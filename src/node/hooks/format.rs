@@ -19,9 +19,9 @@ const PROBLEMS_MAX: usize = 100;
 /// A format problem and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// Counted from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// In characters, counted from 1.
+    /// The column in characters, starting at 1.
     pub column: usize,
     pub reason: String,
 }
@@ -83,7 +83,7 @@ pub fn problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Pro
 
 fn visit_properties(content: &str, visit: impl FnMut(properties::Property)) -> Result<(), Problem> {
     properties::for_each(content, visit).map_err(|bad| {
-        // The only error is an escape without its digits.
+        // The only possible error is a `\u` escape without four hex digits.
         let is_bad = |text: &str, at: usize| {
             let digits = text[at + 2..].bytes().take(4).filter(u8::is_ascii_hexdigit).count();
             digits < 4
@@ -115,7 +115,7 @@ fn duplicate_keys(content: &str) -> Result<Vec<Problem>, Problem> {
     Ok(problems)
 }
 
-/// Browsers read any text as HTML, so it only has to have one tag.
+/// Requires only one tag, because browsers accept any text as HTML.
 fn check_html(content: &str) -> Result<(), Problem> {
     let has_tag = content.split_once('<').is_some_and(|(_, rest)| rest.contains('>'));
     if has_tag { Ok(()) } else { Err(Problem::at(content, 0, "no tag found")) }

@@ -53,7 +53,7 @@ impl Plugins {
             if item.action == BatchAction::Publish {
                 let prepared = self.prepare(tables, &mut item.request).await;
                 prepared.map_err(|error| item.annotate(error))?;
-                // Small contents are checked on this core, which has other clients.
+                // Small contents are checked inline, so yield to this core's other clients.
                 futures_lite::future::yield_now().await;
             }
         }

@@ -20,7 +20,8 @@ const CHECK: &str = "/grpc.health.v1.Health/Check";
 
 /// Checks one address. A panic fails only this check.
 pub(super) async fn check(to: SocketAddr, service: &str) -> ProbeOutcome {
-    // The timeout is inside the isolation, because it drops the state of `h2`.
+    // The timeout runs inside the panic isolation, because it drops `h2`'s state, which could
+    // panic.
     let call = with_timeout(Duration::from_millis(GRPC_MS), call(to, service));
     match isolate_future("probe", call).await {
         Ok(Some(Ok((outcome, peer)))) => {
@@ -35,7 +36,7 @@ pub(super) async fn check(to: SocketAddr, service: &str) -> ProbeOutcome {
 
 async fn call(to: SocketAddr, service: &str) -> io::Result<(ProbeOutcome, Rc<Peer>)> {
     let peer = Rc::new(connect(to).await?);
-    // `h2` writes the preface and the request separately.
+    // Disable Nagle's algorithm, because `h2` writes the preface and the request separately.
     peer.get_ref().set_nodelay(true)?;
     let socket = Socket::new(peer.clone()).with_read_limit(GRPC_RESPONSE_BYTES_MAX);
     let options = Options {
@@ -53,7 +54,7 @@ fn outcome(response: Result<Bytes, CallError>) -> ProbeOutcome {
     const UNIMPLEMENTED: u8 = Status::Unimplemented as u8;
     match response.map(HealthCheckResponse::decode) {
         Ok(Ok(response)) if response.status() == ServingStatus::Serving => ProbeOutcome::Passed,
-        // A server without gRPC has no health service either.
+        // A plain HTTP 404 means that the server does not speak gRPC; treat it as UNIMPLEMENTED.
         Err(
             CallError::Status { code: UNIMPLEMENTED, .. }
             | CallError::HttpStatus { http_status: 404, has_grpc_status: false },

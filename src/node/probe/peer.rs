@@ -26,7 +26,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
         return ProbeOutcome::NotSent;
     }
     if let Probe::Grpc(service) = probe {
-        // Boxed, so that other checks do not pay for the size of this future.
+        // Boxed, so that this large future does not enlarge the futures of other checks.
         return Box::pin(grpc::check(to, service)).await;
     }
     let peer = match with_timeout(Duration::from_millis(CONNECT_MS), connect(to)).await {

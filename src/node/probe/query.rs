@@ -45,7 +45,7 @@ const LOCAL_INFILE: u8 = 0xFB;
 const END: u8 = 0xFE;
 const ERROR: u8 = 0xFF;
 
-/// With [`END`] a packet is shorter than this; a longer one is a row.
+/// An [`END`] packet is shorter than this. A longer packet with the same first byte is a row.
 const END_BYTES_MAX: usize = 9;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +55,7 @@ enum Stage {
     Response,
     /// Column definitions.
     Columns,
-    /// The number of rows so far.
+    /// Result rows, with the number read so far.
     Rows(usize),
 }
 
@@ -99,7 +99,7 @@ impl<'a> Session<'a> {
         None
     }
 
-    /// `Err`: the check is over.
+    /// Handles one packet. Returns the outcome as `Err` when the check is over.
     fn handle_packet(&mut self, packet: &[u8], output: &mut Output) -> Result<(), ProbeOutcome> {
         let first = *packet.first().ok_or(ProbeOutcome::Failed)?;
         if first == ERROR {
@@ -182,7 +182,7 @@ impl<'a> Session<'a> {
         if self.query.password.is_empty() {
             return Some(Vec::new());
         }
-        // The server has the hash of the hash.
+        // The server stores only the double hash of the password.
         let hash = digest(algorithm, self.query.password.as_bytes());
         let double_hash = digest(algorithm, hash.as_ref());
         let mixed = match plugin {
@@ -314,7 +314,8 @@ fn is_end(packet: &[u8]) -> bool {
     packet[0] == END && packet.len() < END_BYTES_MAX
 }
 
-/// A column of a row, if it and those before it are strings of less than 251 bytes.
+/// Returns a column of a row, provided that it and all earlier columns are strings shorter than 251
+/// bytes.
 fn text_at(mut row: &[u8], column: usize) -> Option<&[u8]> {
     for at in 0..=column {
         let (length, rest) = row.split_first()?;

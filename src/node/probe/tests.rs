@@ -51,7 +51,7 @@ fn responding(response: &'static [u8]) -> SocketAddr {
     })
 }
 
-/// Close-on-exec, so that no child process of another test inherits it.
+/// Creates a close-on-exec socket, so that no child process of another test inherits it.
 fn stream_socket() -> rustix::fd::OwnedFd {
     use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
     socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None).unwrap()
@@ -101,7 +101,7 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
 }
 
 #[test]
-fn no_content_passes_if_the_check_prefers_it() {
+fn status_204_passes_with_the_prefer_minimal_header() {
     let minimal = || Probe::get("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
     assert_eq!(check(responding(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()), ProbeOutcome::Passed);
     assert_eq!(check(responding(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()), ProbeOutcome::BadStatus);
@@ -185,9 +185,8 @@ fn local_errors_do_not_fail_the_instance() {
     }
 }
 
-/// Runs many concurrent checks through the prober: each has exactly one result.
 #[test]
-fn every_probe_has_one_outcome() {
+fn each_concurrent_probe_yields_exactly_one_outcome() {
     const PROBES: usize = 200;
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let open = listener.local_addr().unwrap();

@@ -43,7 +43,8 @@ impl RuleTarget {
     }
 }
 
-/// Unknown fields, such as the per-key rules of 2.0, are ignored.
+/// The content of a point's rule file. Unknown fields, such as the per-key rules of 2.0, are
+/// ignored.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct PointFile {

@@ -12,7 +12,7 @@ macro_rules! points {
         impl Point {
             pub const ALL: &[Point] = &[$(Point::$point),*];
 
-            /// The name of its rule's file.
+            /// Returns the point's name, which is also the name of its rule file.
             pub const fn name(self) -> &'static str {
                 const NAMES: &[&str] = &[$(stringify!($point)),*];
                 NAMES[self as usize]
@@ -58,7 +58,8 @@ impl Point {
     }
 }
 
-/// The point of each kind. Does not compile if a row of the table of requests names an unknown one.
+/// The control point of each request kind. Fails to compile if the request table names an unknown
+/// point.
 static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     let mut points = [None; Kind::ALL.len()];
     let mut at = 0;
@@ -76,7 +77,7 @@ static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     points
 };
 
-/// `==` does not work in constants.
+/// Compares two byte slices, because `==` is not available in const context.
 const fn is_equal(one: &[u8], other: &[u8]) -> bool {
     let mut at = 0;
     while at < one.len() && at < other.len() && one[at] == other[at] {

@@ -13,7 +13,8 @@ use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-/// A call whose connection has closed gets no response, so its entry expires.
+/// Time after which an SDK call's entry expires, because a call on a closed connection gets no
+/// response.
 const CALL_EXPIRY_MS: u64 = 60_000;
 
 /// The audited calls of one core. Empty while the audit log is disabled.
@@ -90,7 +91,7 @@ impl AuditTrail {
     }
 
     fn submit(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
-        // These commands share one waiter, so the Raft core records them.
+        // Maintenance commands share one waiter, so the Raft core records them instead.
         if purpose == Purpose::Maintenance {
             return;
         }

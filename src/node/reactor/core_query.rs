@@ -1,4 +1,4 @@
-//! Queries each core in turn, in bounded steps: each query is handled within one turn of the
+//! Queries the cores one by one, in bounded steps. Each query is handled within one turn of the
 //! queried core, so a long list does not block other work.
 
 use super::shard_client::ShardClient;

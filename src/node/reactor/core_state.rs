@@ -59,7 +59,7 @@ impl Outgoing {
     }
 }
 
-/// What the reactor shares with the core's HTTP tasks.
+/// The handles that the reactor shares with the core's HTTP tasks.
 #[derive(Debug)]
 pub struct CoreHandles {
     /// Calls from this core's HTTP tasks, and the tasks that await their replies.
@@ -92,9 +92,9 @@ pub struct CoreState {
     pub datagrams: Option<Datagrams>,
     pub clock: Clock,
     pub now: Now,
-    /// When the clock was last read precisely: once a turn and after each received chunk. The end
-    /// of one chunk is the start of the next, so each call is charged for the work on its own
-    /// chunk.
+    /// The last precise clock reading, taken once per turn and after each received chunk. The end
+    /// of one chunk is the start of the next, so each call's latency includes only the work on its
+    /// own chunk.
     pub read_ns: u64,
     pub metrics: metrics::Core,
     pub node: Arc<Node>,
@@ -269,9 +269,8 @@ impl CoreState {
         }
     }
 
-    /// Processes one connection's bytes, or one of its deadlines. `work` drives the protocol. What
-    /// it recorded in `postponed` is executed afterwards, so that the protocol code is never
-    /// re-entered.
+    /// Runs `work` on a connection's protocol state, for received bytes or a deadline. Actions that
+    /// `work` records in `postponed` run afterwards, so that the protocol code is never re-entered.
     fn serve<T>(
         &mut self,
         sends: &mut Sends,
@@ -348,8 +347,8 @@ impl CoreState {
         }
     }
 
-    /// The client has ended its bidirectional stream, which means that it disconnects. Like Nacos,
-    /// complete the server's side too.
+    /// Handles the client ending its bidirectional stream, which signals a disconnect. Like Nacos,
+    /// also completes the server's side.
     fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         link.closed_by_client |= !link.closing;
@@ -393,8 +392,8 @@ impl CoreState {
         secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
     }
 
-    /// An id that is unique in the process: each core uses the numbers of its own residue class,
-    /// and each number once.
+    /// Returns a timestamp-based ID that is unique in the process. Each core uses only numbers
+    /// congruent to its index modulo the core count, and never repeats one.
     fn next_id_ms(&mut self) -> u64 {
         let cores = u64::from(self.node.cores);
         let core = u64::from(self.home.0.0);

@@ -21,8 +21,8 @@ use std::rc::Rc;
 /// Datagrams of this size or more are compressed, as in Nacos.
 const PLAIN_BYTES_MAX: usize = 1_024;
 
-/// Bytes of an acknowledgement; real ones have 70. Longer ones are truncated and then fail to
-/// parse.
+/// Buffer size for an acknowledgement; typical ones have 70 bytes. Longer ones are truncated and
+/// fail to parse.
 const ACK_BYTES_MAX: usize = 512;
 
 /// Acknowledgements read before the executor's other tasks may run.
@@ -34,7 +34,7 @@ const ACK_BATCH_MAX: usize = 64;
 pub struct Datagrams {
     socket: UdpSocket,
     is_v4: bool,
-    /// Number and encoded bytes of the list sent last.
+    /// The number and encoded bytes of the last list sent, cached for its other subscribers.
     last: (u64, Bytes),
     dropped: Rc<Cell<u64>>,
 }

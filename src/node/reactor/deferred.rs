@@ -106,8 +106,9 @@ impl DeferredCalls {
         self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
     }
 
-    /// The rejection of a request for instances, while this node's lists are incomplete. It is
-    /// delayed, so that an SDK follows its redirect first and repeats the request there.
+    /// Returns the rejection for an instance list request while this node's lists are incomplete.
+    /// The reply is delayed, so that the SDK first follows its redirect and then retries on the
+    /// other node.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
         let reads_list = matches!(kind, Kind::ServiceQuery | Kind::SubscribeService);
         let barrier = self.0.read_barrier.as_ref().filter(|_| reads_list)?;

@@ -105,8 +105,8 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// After sending: closes the connection if its unread bytes exceed the protocol's limit, and
-    /// updates its congestion state.
+    /// Handles the outcome of a send: closes the connection if its unread bytes exceed the
+    /// protocol's limit, and otherwise updates its congestion state.
     pub(super) fn after_send(
         &mut self,
         sends: &mut Sends,
@@ -229,8 +229,8 @@ fn with_message<T>(
     }
 }
 
-/// The counter for rejections that the home shard does not count: those made before the shard sees
-/// the call, or by another core.
+/// Returns the counter for a rejection that the home shard does not count, because it was made
+/// before the shard saw the call or by another core.
 fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {
@@ -242,8 +242,8 @@ fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     }
 }
 
-/// Finds a call's arrival, among those of the current receive or those that waited for another
-/// core.
+/// Removes a call's arrival record, from the calls of the current read (`fresh`) or those that
+/// waited for another core (`waiting`).
 fn take_arrival(
     fresh: &mut Vec<Arrival>,
     waiting: &mut Vec<Arrival>,
@@ -255,7 +255,7 @@ fn take_arrival(
     }
     let arrival = waiting.swap_remove(waiting.iter().position(is_match)?);
     if waiting.is_empty() {
-        // An idle connection keeps no heap.
+        // Free the buffer, so that an idle connection holds no heap memory.
         *waiting = Vec::new();
     }
     Some(arrival)

@@ -2,7 +2,7 @@
 //! the latest state:
 //!
 //! ```ignore
-//! let mut reader = EventReader::begin(shard_client, cores, EventFilter::default(), "").await?;
+//! let mut reader = EventReader::open(shard_client, cores, EventFilter::default(), "").await?;
 //! loop {
 //!     let batch = reader.next().await?;
 //! }
@@ -27,7 +27,7 @@ use std::task::{Context, Poll};
 pub struct EventReader {
     shard_client: ShardClient,
     filter: EventFilter,
-    /// By core, with the pending request for the next events.
+    /// One cursor per core, each with its pending request for the next events.
     cursors: Vec<Cursor>,
     /// The core that is polled first; rotates for fairness.
     first: usize,
@@ -43,8 +43,8 @@ struct Cursor {
 #[derive(Debug)]
 pub struct EventBatch {
     pub events: Vec<Arc<Event>>,
-    /// Changes before this batch are missing. Reloading the state after this batch and then
-    /// continuing leaves no gap.
+    /// True if changes before this batch were lost. To recover without a gap, reload the state
+    /// after this batch and then continue reading.
     pub is_lost: bool,
 }
 
@@ -143,10 +143,10 @@ fn page(result: CallResult) -> Result<EventPage, CallError> {
     match result {
         CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::Events(page) => Ok(page),
-            other => unreachable!("{other:?} is no answer to a reader of events"),
+            other => unreachable!("unexpected reply to an event read: {other:?}"),
         },
         CallResult::Rejected(error) => Err(error),
-        other => unreachable!("{other:?} is no answer to a reader of events"),
+        other => unreachable!("unexpected reply to an event read: {other:?}"),
     }
 }
 

@@ -28,7 +28,7 @@ pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToR
     reply.unwrap_or_else(|error| StateReply::Failed(error.message().to_owned()))
 }
 
-/// Rows that were deleted in the meantime are left out.
+/// Reads history rows by number, skipping rows that have been deleted.
 async fn rows(
     group: &Group<Replica>,
     numbers: &[u64],
@@ -67,19 +67,19 @@ async fn row_with_content(
             Next::Dropped => None,
         },
     };
-    // A content is deleted together with its row. So a row without content is an error.
+    // Content is deleted together with its row, so an existing row without content is an error.
     if row.content.is_none() && !rows(group, &[number], false).await?.is_empty() {
         return Err(missing_content(number));
     }
     Ok(row.content.is_some().then(|| Box::new(row)))
 }
 
-/// What follows a row of history.
+/// The successor of a history row.
 enum Next {
     Row(Box<HistoryRow>),
     /// No newer row: the current config follows.
     None,
-    /// A newer row is deleted, and with it all older ones.
+    /// A newer row has been deleted, which means that all older rows have been too.
     Dropped,
 }
 
@@ -120,7 +120,8 @@ fn missing_content(number: u64) -> StoreError {
     ))
 }
 
-/// The row with that id, else the newest one with a lower number. Reads only that row's content.
+/// Reads the row with `id`, or else the newest row with a lower number. Loads the content of that
+/// row only.
 async fn previous(
     group: &Group<Replica>,
     id: u64,

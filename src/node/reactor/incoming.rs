@@ -27,7 +27,7 @@ use nacre_shards::time::Now;
 use nacre_transport::grpc::{Method, Service, Status};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The address of a connection that is already closed.
+/// The placeholder peer address of a connection that is already closed.
 pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// A unary call that awaits its response.
@@ -50,7 +50,7 @@ pub struct Postponed {
     pub dropped: u64,
 }
 
-/// The handler of one receive of one connection.
+/// Handles the gRPC messages of one read from one connection.
 pub struct Incoming<'a> {
     pub conn: ConnKey,
     pub now: Now,
@@ -58,9 +58,9 @@ pub struct Incoming<'a> {
     pub metrics: &'a metrics::Core,
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
-    /// Calls of this receive.
+    /// The calls that arrived in this read.
     pub arrivals: &'a mut Vec<Arrival>,
-    /// Calls of earlier receives that await another core.
+    /// Calls from earlier reads that await another core.
     pub calls: &'a mut Vec<Arrival>,
     pub push_stream: &'a mut u32,
     pub authenticator: &'a Authenticator,
@@ -219,7 +219,8 @@ impl Incoming<'_> {
         let Some(response_kind) = ai_response_kind(payload.kind) else { return };
         let conn = self.conn;
         if !self.shard.is_registered(conn) {
-            // Any call before the setup gets the same error.
+            // Send an empty call, so that the shard returns its usual error for a call before the
+            // setup.
             let (app, tag, author, request) = (None, None, None, Ok(None));
             return self.dispatch(Message::Call { conn, stream, app, tag, author, request });
         }
@@ -265,7 +266,7 @@ impl Incoming<'_> {
         }
     }
 
-    /// Records the latency of the change that the last message acknowledged, if it did.
+    /// Records the push latency if the last message acknowledged a change.
     fn record_delivery(&mut self) {
         let Some(delivery) = self.shard.take_delivery() else { return };
         match delivery.latency_us(self.now_ns / 1_000) {

@@ -3,7 +3,8 @@
 use nacre_runtime::engine::limits::EVENTS_PER_TURN_MAX;
 use nacre_shards::limits::{PUSH_WINDOW, PUSHES_PER_TURN_MAX};
 
-/// A client with more unread bytes gets no pushes: Nacos' stream counts as not ready above 32 KiB.
+/// A client with more unread bytes than this is congested and gets no pushes. Nacos also treats a
+/// stream as not ready above 32 KiB.
 pub const CONGESTED_BYTES: usize = 32 * 1024;
 
 /// Below this many unread bytes pushes resume.
@@ -21,11 +22,11 @@ pub const HANDSHAKES_PER_TURN_MAX: usize = 8;
 pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
     nacre_transport::http2::limits::STREAMS_MAX as usize;
 
-/// Messages of one stream that its task has not taken yet: a proxy that subscribes to services one
-/// by one sends hundreds at once. A further one ends the call with RESOURCE_EXHAUSTED.
+/// Maximum queued messages per stream; a proxy that subscribes to services one by one sends
+/// hundreds in a burst. Exceeding it ends the call with RESOURCE_EXHAUSTED.
 pub const TASK_MESSAGES_MAX: usize = 1_024;
 
-/// Queued message bytes per stream, and per core. One message always fits into an empty inbox.
+/// Maximum queued message bytes per stream. One message always fits into an empty inbox.
 pub const TASK_MESSAGE_BYTES_MAX: usize = 4 << 20;
 pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
 
@@ -35,14 +36,13 @@ pub const PLAINTEXT_BYTES_KEPT: usize = 16 * 1024;
 /// Pushes per turn while [`OUTSTANDING_BYTES_MAX`] is exceeded.
 pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 
-/// Pushes per turn while more completions wait than a turn handles. Each push causes two
-/// completions (sent, acknowledged), so this rate lets the backlog shrink.
+/// Maximum pushes per turn while more I/O completions are pending than a turn handles. Each push
+/// causes two completions (sent, acknowledged), so this rate lets the backlog shrink.
 pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 
-/// Pushes sent before input is read again: some 8 ms, so that the last of a thousand subscribers
-/// does not wait for the first ones' acknowledgements. If more pushes wait, input is read between
-/// small batches instead: other clients' requests would be delayed, and the last pushes are late
-/// anyway.
+/// Maximum pushes sent before input is read again (about 8 ms), so that the last of a thousand
+/// subscribers does not wait for the acknowledgements of the first. Larger fan-outs are sent in
+/// small batches with reads in between, so that they do not delay other clients' requests.
 pub const PUSH_BURST_MAX: usize = PUSHES_PER_TURN_MAX;
 
 /// Pushes per turn when more than [`PUSH_BURST_MAX`] are pending. With their acknowledgements they
@@ -53,21 +53,21 @@ pub const PUSHES_IN_LARGE_FAN_OUT: usize = 8;
 /// first would otherwise wait for the last.
 pub const PUSHES_PER_SUBMIT: usize = 64;
 
-/// Messages of other cores handled in one turn, so that sockets are served too.
+/// Maximum messages from other cores handled per turn, so that sockets are not starved.
 pub const MESH_PER_TURN_MAX: usize = 4_096;
 
 /// Milliseconds between two updates of the metrics.
 pub const GAUGES_MS: u64 = 100;
 
-/// Milliseconds added when nothing has happened since the last update.
+/// Extra milliseconds between metric updates while the core is idle.
 pub const QUIET_MS: u64 = 900;
 
-/// Number of accepted and closed connections after which freed memory is returned to the system.
-/// For fewer it is not worth the milliseconds.
+/// Number of accepted plus closed connections after which freed memory is returned to the system.
+/// Trimming takes milliseconds, so it does not pay off for fewer.
 pub const TRIM_CHURN_MIN: u64 = 4_096;
 
-/// Milliseconds until memory is returned a second time: the allocator keeps what was just freed for
-/// a second.
+/// Delay before a second trim, which is needed because the allocator retains freshly freed memory
+/// for a second.
 pub const TRIM_AGAIN_MS: u64 = 3_000;
 
 /// Services watched by xDS proxies on one core; each occupies a shard call.
@@ -81,18 +81,18 @@ pub const SUBSCRIBED_SERVICES_MAX: usize = 16_384;
 /// service watches. Further ones are rejected with 503.
 pub const CALLS_IN_FLIGHT_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
 
-/// Calls handled in one turn, so that sockets are served too.
+/// Maximum task calls handled per turn, so that sockets are not starved.
 pub const CALLS_PER_TURN_MAX: usize = 1_024;
 
-/// Acknowledgements of datagrams that wait for the reactor. Further ones are dropped, and their
-/// datagrams repeated.
+/// Maximum datagram acknowledgements queued for the reactor. Further ones are dropped, and their
+/// datagrams are resent.
 pub const DATAGRAMS_RECEIVED_MAX: usize = 1_024;
 
 /// Bytes of one UDP payload over IPv4.
 pub const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// History queries that wait for the disk, whose thread also writes checkpoints. Further ones are
-/// rejected with 503.
+/// Maximum history queries waiting for the storage thread, which also writes checkpoints. Further
+/// ones are rejected with 503.
 pub const HISTORY_READS_MAX: usize = 64;
 
 /// Rows of history read in one job of the storage thread, whatever their size: at most 160 MiB are
@@ -117,7 +117,8 @@ pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
 const _: () = assert!(RELIEVED_BYTES < CONGESTED_BYTES, "or congestion would flap");
 const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confirms a large config");
 
-/// Time for which a stopping core without clients waits for the last write of the `instances` file.
+/// Maximum time that a stopping core without clients waits for the last write of the `instances`
+/// file.
 pub const STOP_HOLD_MS_MAX: u64 = 5_000;
 
 /// Interval at which a stopping core checks whether it may end.

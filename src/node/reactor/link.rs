@@ -14,7 +14,8 @@ pub struct Link {
     pub push_stream: u32,
     /// True if the shard was notified that this client is congested.
     pub congested: bool,
-    /// The last backlog reported to `grpc` was not 0, so it must be updated.
+    /// True if the last backlog reported to `grpc` was non-zero, so it must be updated after the
+    /// next send.
     pub has_backlog: bool,
     /// Being closed: further input is ignored.
     pub closing: bool,
@@ -22,13 +23,13 @@ pub struct Link {
     pub closed_by_client: bool,
     /// The port accepts TLS, and no byte has arrived yet to detect the protocol.
     pub is_detecting: bool,
-    /// In the queue of handshakes.
+    /// The connection is in the TLS handshake queue.
     pub is_queued: bool,
-    /// The due time of its valid entry in the `DeadlineQueue`.
+    /// The due time of the connection's current entry in the `DeadlineQueue`.
     pub check_due: Option<u64>,
     /// Calls that await another core. Unallocated when idle.
     pub calls: Vec<Arrival>,
-    /// `None` for plaintext.
+    /// The TLS session; `None` for plaintext.
     pub tls: Option<Box<Session>>,
 }
 
@@ -52,7 +53,7 @@ impl Link {
     }
 }
 
-/// An idle client may cost one kibibyte in all layers together.
+/// Keeps an idle client within its budget of 1 KiB across all layers.
 const _: () = assert!(std::mem::size_of::<Link>() <= 384);
 
 /// The connections of one core by their slot in the engine's table.

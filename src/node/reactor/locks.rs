@@ -40,7 +40,8 @@ const QUEUE_MS: u32 = 6_000;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Up to this many claims may use the memory that is reserved for small tenants.
+/// Up to this many claims are admitted even above the state memory limit, using the reserve for
+/// small tenants.
 const FEW_CLAIMS: usize = 1_000;
 
 const STARTING: LockError = LockError::Uncommitted(CommitError::Starting);
@@ -96,7 +97,7 @@ impl LockService {
             }
         };
         if let Some(session) = ended.filter(|_| release) {
-            // If it is not committed, the session's claims expire.
+            // If this command is not committed, the session's claims expire anyway.
             self.submit(LockOperation::EndSession { session }, |_| {});
         }
         self.reply(waiter, LockReply::Pending);
@@ -160,8 +161,9 @@ impl LockService {
         Ok(cluster)
     }
 
-    /// The holder, if it appears to be an earlier connection of the same client. Clients before
-    /// Nacos 3.3 send no owner, so nothing else identifies them after a reconnect.
+    /// Returns the lock's holder if it appears to be an earlier connection of the same client.
+    /// Clients before Nacos 3.3 send no owner, so only their address identifies them after a
+    /// reconnect.
     fn predecessor(&self, request: &LockRequest, session: Session) -> Option<Claim> {
         let connection = request.connection.as_ref().filter(|it| !it.address.is_empty())?;
         if !matches!(request.action, LockAction::Renew { .. } | LockAction::Release { .. }) {
@@ -174,8 +176,8 @@ impl LockService {
             .then_some(holder)
     }
 
-    /// Starts a blocking acquisition. Its response is a notice, because a pending reply would
-    /// occupy the queue between two cores.
+    /// Starts a blocking acquisition. If it has to wait, the result is sent as a notice, because a
+    /// pending reply would occupy a slot in the queue between two cores.
     fn start_waiting(
         self: &Rc<Self>,
         waiter: Waiter,
@@ -199,7 +201,8 @@ impl LockService {
                 result = match with_timeout(remaining.min(REFRESH_INTERVAL), &mut granted).await {
                     Some(Ok(grant)) => Ok(grant),
                     Some(Err(_cancelled)) => return,
-                    // This also releases a grant that is committed just before it.
+                    // Ending the session also releases a grant that was committed just before the
+                    // timeout.
                     None if remaining <= REFRESH_INTERVAL => service
                         .propose(LockOperation::EndSession { session })
                         .await

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_is_node_wide_and_exact() {
+    fn connection_limit_is_node_wide_and_exact() {
         let node = Node::new(2, "127.0.0.1", 2, true);
         assert!(node.admit() && node.admit());
         assert!(!node.admit());

@@ -19,10 +19,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The shard does not respond to a call whose connection has closed.
+/// Timeout of an internal shard call. Needed because the shard does not respond once the connection
+/// has closed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Starts a task for a request. It must limit the number of tasks, and so the queues here.
+/// Starts a task for a request. The handler must limit its tasks, because that also bounds this
+/// module's queues.
 pub type Handler = Box<dyn Fn(PayloadCall<'_>)>;
 
 /// A request of a connection that has completed its setup. It is not authenticated yet.
@@ -34,7 +36,7 @@ pub struct PayloadCall<'a> {
     pub stream: u32,
 }
 
-/// What a task passes to the reactor.
+/// The output that a task passes to the reactor.
 pub(super) enum Output {
     Response(Body),
     Call(Option<Subject>, Box<Request<'static>>),
@@ -64,7 +66,7 @@ impl PayloadCalls {
         Self(Rc::new(Inner { core_waker, handler, output, pending, last_stream }))
     }
 
-    /// Only the first handler is kept.
+    /// Sets the handler. Later calls have no effect.
     pub fn set_handler(&self, handler: Handler) {
         self.0.handler.get_or_init(|| handler);
     }

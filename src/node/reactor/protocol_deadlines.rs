@@ -6,14 +6,13 @@ use nacre_runtime::engine::Socket;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Stale entries are not removed below this number.
+/// Minimum number of stale entries before the heap is compacted.
 const STALE_MIN: usize = 1_024;
 
-/// (due tick, slot, generation) of connections with a deadline. An entry is valid if its time
-/// equals the connection's `Link::check_due`. Entries of closed connections, or ones replaced by an
-/// earlier check, are stale and may be due only hours later. They are removed once they are the
-/// majority, so there are at most about twice as many entries as connections. Lives on the home
-/// core.
+/// A min-heap of (due tick, slot, generation) for one core's connections. An entry is valid if its
+/// time equals the connection's `Link::check_due`. Entries of closed connections, or replaced by an
+/// earlier check, are stale and may not be due for hours. They are removed once they are the
+/// majority, so the heap holds at most about two entries per connection.
 #[derive(Debug, Default)]
 pub struct DeadlineQueue {
     heap: BinaryHeap<Reverse<(u64, u32, u32)>>,

@@ -94,7 +94,8 @@ impl ReadBarrier {
         self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
     }
 
-    /// For a request for instances. If this node's lists are incomplete, redirects the client.
+    /// Checks whether a request for instances may be served. If this node's lists are incomplete,
+    /// fails and redirects the client.
     pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
         self.0.readiness.check_lists().inspect_err(|_| {
             let reset = Reset {
@@ -103,7 +104,7 @@ impl ReadBarrier {
             };
             let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };
             let shard_client = self.0.shard_client.clone();
-            // A busy core leaves the client to the next periodic redirect.
+            // If the core is busy, the next periodic redirect moves the client.
             executor::spawn(async move { drop(shard_client.call(call).await) }).detach();
         })
     }
@@ -148,7 +149,8 @@ impl Inner {
             let is_confirmed =
                 matches!(result, CallResult::StateReply(reply) if *reply == StateReply::Current);
             if !is_confirmed {
-                // Otherwise they would wait for two timeouts, longer than clients do.
+                // Fail the queued reads too. Otherwise they would wait for two timeouts, which is
+                // longer than clients wait.
                 reads.append(&mut self.queue.take());
             }
             for read in reads {

@@ -70,7 +70,7 @@ impl Outbox {
         self.core_waker.wake_if_asleep();
     }
 
-    /// `slots`: the slots whose services changed.
+    /// Queues the applied changes. `slots` lists the slots whose services changed.
     fn put_changes(&self, changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]>) {
         self.put(Message::Applied { changes, removals, slots });
     }
@@ -104,7 +104,8 @@ pub struct Replica {
     outbox: Rc<Outbox>,
     version: Rc<ClusterVersion>,
     lock_listener: Rc<LockListener>,
-    /// Holds configs, namespaces and users instead of the log.
+    /// The external database, if any, which stores configs, namespaces and users instead of the
+    /// log.
     database: Option<Rc<Database>>,
 }
 
@@ -284,7 +285,7 @@ impl ReplicaHandle {
         self.database.borrow().clone()
     }
 
-    /// The database, if it holds what this command changes.
+    /// Returns the external database if it stores the data that this command changes.
     fn database_for(&self, command: &[u8]) -> Option<Rc<Database>> {
         let database = self.database()?;
         Command::decode(command).is_ok_and(|command| command.is_stored()).then_some(database)
@@ -392,7 +393,8 @@ impl ReplicaHandle {
         };
         let version = match Command::decode(&command) {
             Ok(command) if command.keeps_history() => command.required_version(),
-            // It is valid in every version, but the only member need not wait to omit history.
+            // A command without history is valid in every version, but a sole member raises the
+            // version now, so that history is omitted immediately.
             Ok(command) => {
                 let (roster, target) = (group.roster(), version::NO_HISTORY);
                 let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
@@ -402,7 +404,7 @@ impl ReplicaHandle {
                     command.required_version()
                 }
             }
-            // In the log it could halt every member.
+            // Reject an undecodable command here: in the log it could halt every member.
             Err(reason) => {
                 let rejection =
                     answer::CommandRejection { code: Code::ServerError, text: reason.into() };
@@ -440,7 +442,7 @@ impl ReplicaHandle {
         let syncs_log = matches!(query, StateQuery::SyncConfigs(_)) && self.database().is_none();
         if query == StateQuery::ReadIndex || syncs_log {
             let group = self.group();
-            // Bounded: each core has one of either kind in flight.
+            // These tasks are bounded: each core has at most one query of either kind in flight.
             return executor::spawn(async move {
                 respond(match group {
                     Some(group) if group.linearize().await => {

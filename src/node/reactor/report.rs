@@ -14,7 +14,7 @@ use nacre_sql::Database;
 use nacre_storage::raft::{Counted, Status};
 use nacre_transport::http2::Reason;
 
-/// When the next update is due, and what was collected for it.
+/// Schedules one core's metric updates and accumulates values between them.
 #[derive(Debug, Default)]
 pub struct MetricsReporter {
     pub next_ms: u64,
@@ -22,7 +22,7 @@ pub struct MetricsReporter {
     pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent anything since the last update.
     pub is_stale: bool,
-    /// [`activity`] at the last update.
+    /// The value of [`activity`] at the last update.
     activity: u64,
     trimmer: MemoryTrimmer,
 }
@@ -58,7 +58,7 @@ impl MetricsReporter {
         shard_counters(metrics, &counts);
         api_counters(metrics, core_state, &counts.owner);
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
-        // Once per node, because gauges are summed over all cores.
+        // Only core 0 sets node-wide gauges, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
             metrics.gauge(
                 Gauge::ClientAuthDisabled,
@@ -91,7 +91,7 @@ impl MetricsReporter {
 }
 
 /// Returns memory to the system after many connections were opened or closed. The allocator does
-/// that by itself only while it is used, and with a delay.
+/// this on its own only while it is in use, and with a delay.
 #[derive(Debug, Default)]
 struct MemoryTrimmer {
     /// Connection churn (accepted plus closed) at the last check.

@@ -88,7 +88,8 @@ impl CoreState {
         match &mut link.tls {
             None => self.receive(sends, socket, bytes),
             Some(session) if session.is_open() => self.decrypt(sends, socket, bytes),
-            // A signature costs as much as many calls, so handshakes are spread over turns.
+            // A handshake's signature costs as much CPU as many calls, so handshakes are spread
+            // over turns.
             Some(session) => {
                 if !session.buffer(bytes) {
                     self.reject_tls(

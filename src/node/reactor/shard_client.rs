@@ -183,7 +183,7 @@ impl ShardClient {
 #[derive(Debug)]
 pub struct ReplyFuture<'a> {
     shard_client: &'a ShardClient,
-    /// `None`: the limit was reached.
+    /// The call's ticket; `None` if the in-flight limit was reached.
     ticket: Option<u32>,
     /// Sent to the shard if the future is dropped before the reply.
     cancel: Option<Box<Call>>,

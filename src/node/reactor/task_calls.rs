@@ -52,9 +52,9 @@ pub type Metadata = Vec<(String, String)>;
 pub struct Call {
     pub method: Method,
     pub message: Vec<u8>,
-    /// The client's further messages. A task that needs none drops it.
+    /// The client's later messages. A task that needs none drops the inbox.
     pub inbox: Inbox,
-    /// Only the fields that may carry credentials.
+    /// The request's header fields that may carry credentials.
     pub metadata: Metadata,
     pub peer: IpAddr,
     pub client: Client,
@@ -64,7 +64,7 @@ pub struct Call {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct EncodedMessage {
     pub head: Vec<u8>,
-    /// Sent to many clients. It is not copied while it waits for them.
+    /// The part that is shared by many clients, and not copied while it is queued.
     pub shared: Bytes,
 }
 
@@ -106,9 +106,9 @@ pub enum CallOutput {
     Fail { status: Status, text: String, details: Vec<u8> },
 }
 
-/// With this much output waiting on a connection, its tasks build no further messages until the
-/// client has read it. One turn's messages and the largest config fit between this and the limit
-/// at which the connection is closed.
+/// When a connection has this much pending output, its tasks build no further messages until the
+/// client has read it. The gap to the limit that closes the connection fits one turn's messages
+/// plus the largest config.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
 /// Messages up to this size do not wait for larger ones of other connections.
@@ -122,7 +122,7 @@ type ByConnection<T> = HashMap<ConnKey, T, ahash::RandomState>;
 
 struct Inner {
     core_waker: Arc<CoreWaker>,
-    /// Each with the id of its first method, in ascending order.
+    /// The handlers, each with its first method ID, in ascending order.
     handlers: RefCell<Vec<(u8, Rc<dyn Handler>)>>,
     /// Bytes in all inboxes of the core.
     inbox_bytes: InboxBytes,
@@ -144,7 +144,7 @@ struct RunningCall {
     stream: u32,
     flow: Rc<Flow>,
     inbox: Rc<InboxQueue>,
-    /// Dropping it ends the task.
+    /// The call's task. Cancelled on drop.
     _task: Task<()>,
 }
 
@@ -213,9 +213,9 @@ impl Client {
         self.ready_with(|| (), |()| Some(usize::MAX)).await;
     }
 
-    /// Returns the result of `read` once the core and the connection can take a message about it.
-    /// `bytes` estimates the size of that message, or returns `None` if none follows. `read` is
-    /// repeated after each wait, so its result is current.
+    /// Waits until the core and the connection can accept a message, then returns the result of
+    /// `read`. `bytes` estimates the message size from that result, or returns `None` if no message
+    /// will be sent. `read` runs again after each wait, so its result is current.
     pub fn ready_with<T>(
         &self,
         mut read: impl FnMut() -> T,
@@ -259,7 +259,7 @@ impl fmt::Debug for TaskCalls {
 }
 
 impl TaskCalls {
-    /// Without a handler there are no such calls. `core_waker` wakes the core's reactor.
+    /// Creates a registry without handlers. `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
         Self(Rc::new(Inner {
             payloads: PayloadCalls::new(Arc::clone(&core_waker)),
@@ -303,7 +303,8 @@ impl TaskCalls {
         }
         let mut all = self.0.metadata.borrow_mut();
         let calls = all.entry(conn).or_default();
-        // The oldest call must have ended, because a connection cannot have more at a time.
+        // At the per-connection limit, the oldest call must have ended already, so drop its
+        // metadata.
         if calls.len() >= TASK_CALLS_PER_CONNECTION_MAX {
             calls.pop_front();
         }
@@ -363,7 +364,7 @@ impl TaskCalls {
         calls.push(RunningCall { stream, flow, inbox: queue, _task });
     }
 
-    /// The client has half-closed a stream.
+    /// Handles the client half-closing a stream.
     pub(super) fn half_closed(&self, conn: ConnKey, stream: u32) {
         let all = self.0.running.borrow();
         let running = all.get(&conn).and_then(|all| all.iter().find(|call| call.stream == stream));
@@ -391,14 +392,14 @@ impl TaskCalls {
         if calls.is_empty() {
             all.remove(&conn);
         }
-        // A task that is dropped may call this module.
+        // Release the borrow first, because dropping a task may re-enter this module.
         drop(all);
         drop(removed);
     }
 
-    /// A connection has ended.
+    /// Drops all calls of a closed connection.
     pub(super) fn drop_connection(&self, conn: ConnKey) {
-        // Few connections have such calls.
+        // Few connections have task calls, so skip the lookups in empty maps.
         self.unblock(conn);
         if !self.0.metadata.borrow().is_empty() {
             self.0.metadata.borrow_mut().remove(&conn);
@@ -409,7 +410,7 @@ impl TaskCalls {
         }
     }
 
-    /// What to send next.
+    /// Returns the next output to send.
     pub(super) fn take(&self) -> Option<(ConnKey, u32, CallOutput)> {
         let next = self.0.output.borrow_mut().pop_front();
         if next.is_none() {
@@ -427,8 +428,8 @@ impl TaskCalls {
             && self.0.large_gate.is_idle()
     }
 
-    /// A stream's message has left its connection congested, with `pending_bytes` of waiting
-    /// output. When the client has caught up, the connection's other streams go first.
+    /// Records that a stream's message left its connection congested, with `pending_bytes` of
+    /// output waiting. The stream moves to the back, so that the others resume first.
     pub(super) fn congested(&self, conn: ConnKey, stream: u32, pending_bytes: usize) {
         if pending_bytes >= PENDING_BYTES_MAX {
             self.0.blocked.borrow_mut().insert(conn);

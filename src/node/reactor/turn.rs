@@ -45,9 +45,9 @@ pub struct Reactor {
     pub tables: Arc<Tables>,
     /// Access to the Raft group, on its core.
     pub replica: Option<Rc<ReplicaHandle>>,
-    /// Only on the Raft core.
+    /// The lock service; only on the Raft core.
     pub locks: Option<Rc<LockService>>,
-    /// Where the core reports, once, that it serves clients or why it cannot.
+    /// The channel on which the core reports, once, whether it has started to serve clients.
     pub started: Option<StartupSender>,
 }
 
@@ -62,7 +62,8 @@ impl Reactor {
 
     /// Starts the event loop as a task, which ends when the node has stopped.
     ///
-    /// A future is compiled in the crate that spawns it, and this crate is optimized.
+    /// Spawning here makes the future compile in this crate, which is optimized, instead of in the
+    /// caller's.
     pub fn spawn(self) -> Task<()> {
         executor::spawn(self.run())
     }
@@ -71,7 +72,8 @@ impl Reactor {
         let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
         while !self.has_stopped() {
             let started_ns = self.core_state.clock.precise_ns();
-            // Loading the state takes long turns, but delays no client.
+            // Do not record turns before startup completes: loading the state takes long turns, but
+            // delays no client.
             if let Some(cpu_us) =
                 timer.begin(started_ns).filter(|_| self.core_state.shard.started())
             {
@@ -243,7 +245,8 @@ impl Reactor {
                 return;
             }
             if self.core_state.shard.has_more_pushes_than(self.push_budget) {
-                // Not all would fit before the next input. So let other requests pass in between.
+                // The remaining pushes exceed the burst budget, so interleave them with other
+                // requests.
                 self.push_budget = 0;
             }
             if pushes == 0 || self.push_budget == 0 {
@@ -266,12 +269,12 @@ impl Reactor {
         let outgoing = &mut self.core_state.outgoing;
         for (to, core_reply) in outgoing.replies.drain(..) {
             let sent = self.port.send_reply(to, core_reply);
-            assert!(sent.is_ok(), "every ask under way has its answer's place in the lane");
+            assert!(sent.is_ok(), "reply capacity is reserved for each pending request");
             self.core_state.metrics.inc(Counter::CoreReplies);
         }
         for (to, core_request) in outgoing.requests.drain(..) {
             let sent = self.port.send_request(to, core_request);
-            assert!(sent.is_ok(), "the shard keeps its asks under way below the lane's size");
+            assert!(sent.is_ok(), "the shard limits its pending requests to the queue size");
             self.core_state.metrics.inc(Counter::CoreRequests);
         }
         self.port.wake_written();
@@ -281,7 +284,7 @@ impl Reactor {
         }
         for read in outgoing.state_reads.drain(..) {
             let replica = self.replica.as_ref();
-            replica.expect("shards ask on the Raft core only").query(read);
+            replica.expect("only the Raft core receives queries").query(read);
         }
         for (waiter, call) in outgoing.lock_calls.drain(..) {
             self.locks

@@ -19,7 +19,8 @@ impl TurnTimer {
         Self { started_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
     }
 
-    /// Starts a turn. Returns the microseconds of the previous one, unless it was short.
+    /// Starts a turn. Returns the CPU time of the previous turn in microseconds, or `None` if no
+    /// sample is due yet.
     #[inline]
     pub fn begin(&mut self, now_ns: u64) -> Option<u64> {
         let wall_ns = now_ns - std::mem::replace(&mut self.started_ns, now_ns);

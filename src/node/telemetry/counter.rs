@@ -3,7 +3,8 @@
 /// The exported name of a counter or gauge.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
-    /// Without the suffix `_total` of counters. Counters in `_seconds` are stored in microseconds.
+    /// The metric name, without a counter's `_total` suffix. Counters named `_seconds` are stored
+    /// in microseconds.
     pub family: &'static str,
     pub labels: &'static [(&'static str, &'static str)],
     pub help: &'static str,
@@ -22,7 +23,7 @@ macro_rules! entries {
         pub enum $kind { $($( #[doc = $help] $id, )*)* }
 
         impl $kind {
-            /// All, in the order of their discriminants. Those of one family are adjacent.
+            /// All variants, in discriminant order. Variants of one family are adjacent.
             pub const ALL: &[$kind] = &[$($( $kind::$id, )*)*];
             pub const COUNT: usize = Self::ALL.len();
             const ENTRIES: [Entry; Self::COUNT] = [$($( Entry {

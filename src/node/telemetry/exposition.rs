@@ -61,8 +61,8 @@ pub enum Page {
     Full,
 }
 
-/// Writes a page: 16 KiB, which takes half a millisecond of the serving core, and more for each
-/// request type and path in use.
+/// Renders a metrics page. The base page has 16 KiB and takes 0.5 ms on the serving core; each
+/// request type and path in use adds to that.
 pub fn write(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
     let mut registry = Registry::default();
     let scrape = Scrape { metrics: Arc::clone(metrics), process: Process::read(), page };
@@ -180,7 +180,8 @@ impl Scrape {
         Ok(())
     }
 
-    /// Types without requests are left out, which avoids a hundred empty series.
+    /// Writes the request latency histograms. Types without requests are omitted, which avoids a
+    /// hundred empty series.
     fn requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_request_duration_seconds";
         let help = "Latency from a request's last byte to its response, by type";
@@ -222,7 +223,7 @@ impl Scrape {
         written
     }
 
-    /// The used share of each limit. For limits that apply to each core, that of the fullest core.
+    /// Writes the utilization of each limit. For per-core limits, reports the most loaded core.
     fn limits(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_limit_used_ratio";
         let help = "Utilization of a limit; for per-core limits, of the most loaded core";
@@ -238,7 +239,8 @@ impl Scrape {
     fn bounds(&self) -> [(&'static str, u64, u64); 12] {
         let (metrics, bounds) = (&self.metrics, self.metrics.bounds());
         let (all, fullest) = (|gauge| metrics.gauge(gauge), |gauge| metrics.highest_gauge(gauge));
-        // The reserve may not be used, so it counts as the used part of the free space.
+        // The disk reserve is reported as the used part of the free space, because it is
+        // unavailable for data.
         let free = all(Gauge::StoreFreeBytes);
         [
             ("connections", CONNECTIONS.map(all).iter().sum(), bounds.connections),
@@ -445,8 +447,8 @@ fn write_histogram(
     metric.encode_family(&labels)?.encode_histogram::<[(&str, &str); 0]>(sum, count, buckets, None)
 }
 
-/// A timer of Nacos: count and sum. The library has no summary type, so it is written as a
-/// histogram with one bucket.
+/// Writes a Nacos timer (count and sum) as a histogram with one bucket, because the library has no
+/// summary type.
 fn write_timer(metric: &mut MetricEncoder, labels: Labels, sum_us: u64, count: u64) -> fmt::Result {
     write_histogram(metric, labels, seconds(sum_us), count, &[(f64::INFINITY, count)])
 }

@@ -40,15 +40,15 @@ pub enum State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Impairment {
-    /// It has not applied entries that the cluster committed several seconds ago.
+    /// The node has not applied entries that the cluster committed several seconds ago.
     Behind = 1,
     /// A quorum reports a different state hash.
     Diverged = 2,
-    /// Another cluster has replaced its peers.
+    /// Another cluster has replaced this node's peers.
     Foreign = 4,
-    /// The leader's log contradicts entries that it has applied.
+    /// The leader's log contradicts entries that this node has applied.
     Forked = 8,
-    /// Its instance lists are incomplete, and those of another node are complete.
+    /// This node's instance lists are incomplete, while another node's are complete.
     IncompleteView = 16,
 }
 
@@ -79,10 +79,8 @@ impl Readiness {
         self.0.impairments.load(Ordering::Acquire) & !(Impairment::IncompleteView as u8) != 0
     }
 
-    /// For APIs whose clients ignore readiness, but try another server after an error.
-    ///
-    /// # Errors
-    /// Another node has instances that this one lacks.
+    /// Fails if another node has instances that this one lacks. Used by APIs whose clients ignore
+    /// readiness but fail over after an error.
     pub fn check_lists(&self) -> Result<(), CallError> {
         match self.has(Impairment::IncompleteView) {
             true => {

@@ -8,10 +8,11 @@ use hdrhistogram::Histogram;
 use nacre_proto::request::Kind;
 use nacre_shards::config::function_mode::Module;
 
-/// Longer latencies count as this. It is also the limit of `nacre-loadgen`.
+/// Longer latencies are clamped to this value, which is also the limit of `nacre-loadgen`.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-/// The logarithms of the narrowest bucket's width, and of the buckets per power of two.
+/// log2 of the narrowest bucket's width in ns. `PRECISION_BITS` is log2 of the buckets per power of
+/// two.
 const UNIT_BITS: u32 = 5;
 const PRECISION_BITS: u32 = 7;
 
@@ -55,7 +56,7 @@ const HTTP_NAMES: [(HttpRequest, &str); 6] = [
 pub enum Series {
     Grpc(Kind),
     Http(HttpRequest),
-    /// From a change to its acknowledgement.
+    /// Push latency: the time from a change to the client's acknowledgement.
     Push(Module),
 }
 

@@ -23,9 +23,9 @@ pub(super) struct Baseline(ArcSwap<Reading>);
 
 #[derive(Debug, Default)]
 struct Reading {
-    /// Since the start of the process.
+    /// The time of the reading, in ms since the process started.
     at_ms: u64,
-    /// In the order of [`Series::all`]; empty before the first reset.
+    /// The bucket counts, in the order of [`Series::all`]; empty before the first reset.
     counts: Vec<Counts>,
 }
 
@@ -36,7 +36,7 @@ pub fn reset(metrics: &Metrics, epoch: Epoch) {
     metrics.baseline.0.store(Arc::new(Reading { at_ms: epoch.elapsed_ms(), counts }));
 }
 
-/// The values since the last reset, or since the start.
+/// Exports the latencies recorded since the last reset, or since the start.
 pub fn export(metrics: &Metrics, epoch: Epoch) -> io::Result<Vec<u8>> {
     let baseline = metrics.baseline.0.load_full();
     let length = Duration::from_millis(epoch.elapsed_ms().saturating_sub(baseline.at_ms));

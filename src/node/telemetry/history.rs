@@ -22,10 +22,10 @@ struct Sample {
     unix_ms: u64,
     connections: u64,
     requests_per_second: f64,
-    /// `None` if no push was acknowledged.
+    /// Median push latency; `None` if no push was acknowledged.
     push_p50_ms: Option<f64>,
     push_p99_ms: Option<f64>,
-    /// In log entries; `None` on a standalone node.
+    /// Replication lag in log entries; `None` on a standalone node.
     replication_lag: Option<u64>,
 }
 
@@ -43,7 +43,7 @@ impl History {
         self.0.store(Arc::new(samples));
     }
 
-    /// One array per metric.
+    /// Returns the history as JSON, with one array per metric.
     pub fn to_json(&self) -> Value {
         let samples = self.0.load();
         let column = |figure: fn(&Sample) -> Value| Value::from_iter(samples.iter().map(figure));
@@ -88,8 +88,8 @@ impl Sampler {
     }
 }
 
-/// The entries that this node has not applied, or that a follower lacks if that is more. Only the
-/// leader knows the lag of followers.
+/// Returns the larger of this node's unapplied entries and the largest follower lag, which only the
+/// leader knows.
 fn replication_lag(metrics: &Metrics) -> Option<u64> {
     let members = metrics.config().members.snapshot();
     let followers = members.iter().map(|member| member.lag.unwrap_or(0)).max()?;

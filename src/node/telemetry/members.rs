@@ -10,18 +10,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Member {
     /// Host and HTTP port, as in the list of members.
     pub address: String,
-    /// Its id in the Raft group; 0 if not known yet.
+    /// The member's ID in the Raft group; 0 if not known yet.
     pub node: u64,
     pub status: MemberStatus,
     pub is_leader: bool,
     /// False for a learner.
     pub is_voter: bool,
-    /// Log entries that it lacks; known only on the leader.
+    /// The number of log entries that the member lacks; known only on the leader.
     pub lag: Option<u64>,
     /// Number of slots whose ephemeral instances differed from this node's at the last digest
     /// comparison.
     pub differing_slots: Option<usize>,
-    /// Connected clients, if it is reachable.
+    /// The member's connected clients, if it is reachable.
     pub clients: Option<u64>,
 }
 
@@ -37,13 +37,13 @@ pub enum MemberStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClusterHealth {
     pub has_quorum: bool,
-    /// A quorum may be running behind a partition, and not see the heartbeats that this node
-    /// receives.
+    /// True if a quorum may be running behind a partition, where it cannot see the heartbeats that
+    /// this node receives.
     pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.
     pub is_forked: bool,
-    /// Members' addresses at which a node of another cluster responds.
+    /// Number of member addresses at which a node of another cluster responds.
     pub foreign_members: u64,
     pub leader_transfers: u64,
 }

@@ -19,13 +19,13 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Maximum latencies cover at least this time, and at most twice as much.
+/// The window of the maximum latencies. A reported maximum covers one to two windows.
 const MAX_WINDOW_MS: u64 = 60_000;
 
 /// The CPU time that a turn should not exceed.
 const TURN_BUDGET_US: u64 = 5_000;
 
-/// A number with a single writer.
+/// An atomic counter that only one thread writes.
 #[derive(Debug, Default)]
 struct Cell(AtomicU64);
 
@@ -74,14 +74,15 @@ pub struct CoreMetrics {
     counters: [Cell; Counter::COUNT],
     gauges: [Cell; Gauge::COUNT],
     kinds: [PerKind; KINDS],
-    /// By [`Series::index`]; 25 KiB each, allocated by the first value.
+    /// Latency histograms, indexed by [`Series::index`]. Each takes 25 KiB and is allocated on
+    /// first use.
     histograms: [OnceLock<Box<[Cell]>>; Series::COUNT],
-    /// By the path numbers of [`MetricsConfig::paths`]; the last entry is for unknown paths.
+    /// HTTP metrics, indexed like [`MetricsConfig::paths`]. The last entry is for unknown paths.
     paths: Box<[OnceLock<Box<PerPath>>]>,
     /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
     http2_closed: Box<[Cell]>,
     busy_us: Cell,
-    /// In the current window, and in the one before.
+    /// The longest turn in the current window and in the previous window.
     longest_turn_us: [Cell; 2],
     push_cost_us: Cell,
     push_cost_count: Cell,
@@ -158,7 +159,7 @@ impl CoreMetrics {
         self.push_cost_max_us.set(max_us);
     }
 
-    /// Adds time during which the core worked.
+    /// Adds to the core's total busy time.
     pub fn busy_us(&self, worked_us: u64) {
         self.busy_us.add(worked_us);
     }
@@ -198,7 +199,7 @@ impl CoreMetrics {
 pub struct MetricsConfig {
     /// The reasons counted by [`CoreMetrics::set_http2_closed`].
     pub http2_reasons: Vec<&'static str>,
-    /// The paths of the HTTP port, by number.
+    /// The paths of the HTTP port. [`CoreMetrics::path`] takes an index into this list.
     pub paths: Vec<&'static str>,
     pub bounds: Bounds,
     /// The name of the socket engine, and why it is not io_uring.
@@ -245,7 +246,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// A gauge of the whole node.
+    /// Returns the sum of a gauge over all cores.
     pub fn node_gauge(&self, gauge: Gauge) -> u64 {
         self.metrics.gauge(gauge)
     }
@@ -275,7 +276,6 @@ impl Metrics {
         })
     }
 
-    /// The metrics of one core, to be kept by that core.
     pub fn core(self: &Arc<Self>, core: usize) -> Core {
         assert!(core < self.cores.len(), "a core of this node");
         Core { metrics: Arc::clone(self), core }
@@ -343,15 +343,15 @@ impl Metrics {
         }
     }
 
-    /// The number of requests of a type with the error code of a column, and the sum of their
-    /// times.
+    /// Returns the count and total latency of the requests of `kind` in the error code column
+    /// `column`.
     pub fn outcome(&self, kind: Kind, column: usize) -> (u64, u64) {
         let row = request::tag(kind).index;
         let count = self.sum(|core| core.kinds[row].count[column].get());
         (count, self.sum(|core| core.kinds[row].sum_us[column].get()))
     }
 
-    /// The requests of a type, by latency bucket.
+    /// Returns the number of requests of `kind` in each latency bucket.
     pub fn buckets(&self, kind: Kind) -> [u64; BUCKETS] {
         let row = request::tag(kind).index;
         std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
@@ -383,7 +383,7 @@ impl Metrics {
         self.highest(core_max)
     }
 
-    /// Number, sum and maximum of the times until pushes were acknowledged.
+    /// Returns the count, sum and maximum of the push acknowledgement latencies.
     pub fn push_costs(&self) -> (u64, u64, u64) {
         let count = self.sum(|core| core.push_cost_count.get());
         let sum = self.sum(|core| core.push_cost_us.get());

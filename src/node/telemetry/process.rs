@@ -5,11 +5,11 @@
 use std::fs;
 use std::sync::OnceLock;
 
-/// When this program started, in seconds since the machine started.
+/// The start time of this program, in seconds since boot.
 static STARTED_AT: OnceLock<f64> = OnceLock::new();
 
-/// Records the start of this program. The process may be older: `cargo run` builds for minutes and
-/// then becomes the server.
+/// Records the start time of this program. The process may be older, because `cargo run` builds
+/// first and then execs the server.
 pub fn record_start() {
     let since_boot = fs::read_to_string("/proc/uptime").unwrap_or_default();
     STARTED_AT.get_or_init(|| first_number(&since_boot));
@@ -24,7 +24,7 @@ pub struct Process {
     pub threads: u64,
     pub open_files: u64,
     pub open_files_max: u64,
-    /// Unix time.
+    /// The start time, as a Unix timestamp.
     pub start_seconds: f64,
     pub uptime_seconds: f64,
     pub cpus: u64,
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_files_are_zeros() {
+    fn unreadable_proc_files_yield_zeros() {
         assert_eq!(parse("", "", "", "", "", 0.0), Process::default());
         assert_eq!(
             (used_share(""), used_share("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),

@@ -6,7 +6,7 @@ use nacre_proto::request::{Kind, Module};
 /// The labels of a request type in `grpc_server_requests`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KindTag {
-    /// The row of its counters.
+    /// The index of this request type in the counter arrays.
     pub index: usize,
     pub class: &'static str,
     pub module: &'static str,
@@ -15,7 +15,6 @@ pub struct KindTag {
 /// Number of rows: one per [`Kind`].
 pub const KINDS: usize = Kind::ALL.len();
 
-/// The row and the labels of a request type.
 pub const fn tag(kind: Kind) -> KindTag {
     let class = match kind {
         Kind::ClusterOnly => "cluster",
@@ -34,7 +33,7 @@ pub const fn tag(kind: Kind) -> KindTag {
     KindTag { index: kind.index(), class, module }
 }
 
-/// Error codes with a column of their own; all others share the last one.
+/// Error codes that are counted separately. All other codes are counted as "other".
 const CODES: [(i32, &str); 11] = [
     (0, "0"),
     (300, "300"),
@@ -49,10 +48,10 @@ const CODES: [(i32, &str); 11] = [
     (50311, "50311"),
 ];
 
-/// Number of columns: the known codes and "other".
+/// Number of error code labels: those in `CODES`, and "other".
 pub const OUTCOMES: usize = CODES.len() + 1;
 
-/// The column of a response's `errorCode`; 0 is success.
+/// Returns the counter index (column) for a response's `errorCode`. Code 0 is success.
 pub fn outcome(error_code: i32) -> usize {
     CODES.iter().position(|(code, _)| *code == error_code).unwrap_or(CODES.len())
 }
@@ -62,8 +61,8 @@ pub fn outcome_tag(column: usize) -> &'static str {
     CODES.get(column).map_or("other", |(_, text)| text)
 }
 
-/// HTTP statuses with a column of their own, and Nacos' name for their outcome. All others share
-/// the last column.
+/// HTTP statuses that are counted separately, with Nacos' `outcome` label. All other statuses are
+/// counted as "other".
 const STATUS_TAGS: [(u16, &str, &str); 13] = [
     (200, "200", "SUCCESS"),
     (304, "304", "REDIRECTION"),
@@ -80,7 +79,7 @@ const STATUS_TAGS: [(u16, &str, &str); 13] = [
     (503, "503", "SERVER_ERROR"),
 ];
 
-/// Number of columns: the known statuses and "other".
+/// Number of status labels: those in `STATUS_TAGS`, and "other".
 pub const STATUSES: usize = STATUS_TAGS.len() + 1;
 
 pub fn status(status: u16) -> usize {
@@ -92,7 +91,7 @@ pub fn status_tag(column: usize) -> (&'static str, &'static str) {
     STATUS_TAGS.get(column).map_or(("other", "UNKNOWN"), |(_, text, outcome)| (text, outcome))
 }
 
-/// Methods that are counted separately; all others share the last one.
+/// HTTP methods that are counted separately. All other methods are counted as `UNKNOWN`.
 pub const METHOD_TAGS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "UNKNOWN"];
 
 pub const METHODS: usize = METHOD_TAGS.len();
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_beyond_the_list_share_a_column() {
+    fn unlisted_error_codes_are_labelled_other() {
         assert_eq!(outcome_tag(outcome(0)), "0");
         assert_eq!(outcome_tag(outcome(503)), "503");
         assert_eq!(outcome_tag(outcome(-401)), "other");

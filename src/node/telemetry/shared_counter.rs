@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// One counter, with its exported name and label.
 #[derive(Debug)]
 pub struct SharedCounter {
-    /// Without the suffix `_total`.
+    /// The metric name, without the suffix `_total`.
     pub family: &'static str,
     pub help: &'static str,
     pub labels: Vec<(&'static str, &'static str)>,
@@ -18,7 +18,7 @@ pub struct SharedCounter {
 pub struct GaugeFamily {
     pub name: &'static str,
     pub help: &'static str,
-    /// Labels and value. The exposition escapes label values.
+    /// The labels and value of each series. Label values are escaped on export.
     pub series: Vec<(Vec<(&'static str, String)>, u64)>,
 }
 

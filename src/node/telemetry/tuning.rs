@@ -47,7 +47,7 @@ pub struct Row {
     pub recommended: String,
     pub status: SettingStatus,
     pub reason: &'static str,
-    /// The command that changes it, in the running system where possible.
+    /// The command that applies the recommended value, without a reboot where possible.
     pub command: String,
 }
 

@@ -14,10 +14,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const URI: &str = "https://nacre/distro";
 const PATH: &str = "/distro";
 
-/// Bytes of a header list. Requests and responses have only pseudo-headers.
+/// Maximum size of a header list. Requests and responses have only pseudo-headers.
 const HEADER_BYTES_MAX: u32 = 4_096;
 
-/// Sends messages until `next` returns `None`. It is given the response to the previous message.
+/// Sends messages until `next` returns `None`. `next` receives the response to the previous
+/// message.
 pub async fn send_all(
     io: impl AsyncRead + AsyncWrite + Unpin,
     mut next: impl AsyncFnMut(Option<Bytes>) -> Option<Bytes>,

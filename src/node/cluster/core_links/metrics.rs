@@ -14,7 +14,7 @@ pub enum Direction {
 
 const DIRECTIONS: [&str; 2] = ["sent", "received"];
 
-/// Indexed by direction. Written only by the owning core; a scrape sums them.
+/// One core's counters, indexed by direction. Only that core writes them; a scrape sums all cores.
 #[derive(Debug, Default)]
 struct CoreCounts {
     bytes: [AtomicU64; 2],
@@ -58,7 +58,7 @@ impl Metrics {
     }
 
     pub fn count_control_bytes(&self, direction: Direction, bytes: usize) {
-        // Only the Raft core adds to it.
+        // The read and write need not be atomic, because only the Raft core updates this counter.
         let counter = &self.control_bytes[direction as usize];
         counter.raise_to(counter.count() + bytes as u64);
     }

@@ -13,17 +13,18 @@ use nacre_storage::raft::network::PeerChannel;
 /// The response to an accepted request. A rejected one closes the connection.
 const ACCEPTED: &[u8] = &[1];
 
-/// The number of the request on its connection.
+/// The call number of the link request, the only request on its connection.
 const CALL: u32 = 1;
 
-/// Opens a link to this run of the node at `address`.
+/// Opens a link to the node at `address`, provided that its incarnation is `run`.
 pub(in crate::cluster) async fn connect(
     links: &Links,
     address: &str,
     run: Run,
     slots: SlotRange,
 ) -> Result<Detached, LinkError> {
-    // The end of a connection of `PeerChannel::Changes` would count as the departure of this node.
+    // Use the bulk channel, because closing a `PeerChannel::Changes` connection would signal this
+    // node's departure.
     let (stream, mut reader, hello) = links.open(address, PeerChannel::Bulk).await?;
     if hello.run() != Some(run) {
         return Err(LinkError::Rejected);
@@ -44,7 +45,7 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// `None` if the request is invalid.
+    /// Returns the requested slots, or `None` if the request is invalid.
     pub(in crate::cluster) fn slots(&self) -> Option<SlotRange> {
         SlotRange::decode(&self.request)
     }

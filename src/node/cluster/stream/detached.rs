@@ -20,7 +20,8 @@ pub struct Detached {
 }
 
 impl Stream {
-    /// `unread`: decrypted bytes that the next reader receives first.
+    /// Detaches the connection from this core. `unread` holds decrypted bytes that the next reader
+    /// receives first.
     pub fn detach(self, unread: BytesMut) -> io::Result<Detached> {
         let socket = self.socket.get_ref().try_clone()?;
         Ok(Detached { socket, tls: Box::new(self.tls.into_inner()), unread })
@@ -28,7 +29,7 @@ impl Stream {
 }
 
 impl Detached {
-    /// Call it on the thread that will use the connection.
+    /// Attaches the connection to the current thread's executor.
     ///
     /// # Errors
     /// The per-user limit of epoll watches is reached.
@@ -38,8 +39,8 @@ impl Detached {
     }
 }
 
-/// A [`Stream`] with tokio's I/O traits. Its futures keep no state, and a waker stays registered
-/// after one is dropped, so each poll can make a new one.
+/// A [`Stream`] that implements tokio's I/O traits. Each poll creates a new `Stream` future, which
+/// works because these futures are stateless and their waker stays registered after a drop.
 pub struct Io {
     stream: Stream,
     unread: BytesMut,
@@ -79,7 +80,8 @@ impl AsyncWrite for Io {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
 
-    /// Only encrypts while the TLS buffer has room, so that a flush sends several frames together.
+    /// Buffers encrypted data without sending it while the TLS buffer has room, so that one flush
+    /// sends several frames.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -102,7 +104,7 @@ impl AsyncWrite for Io {
         pin!(self.stream.flush()).poll(cx)
     }
 
-    /// The socket closes when it is dropped.
+    /// Only flushes; the socket closes on drop.
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.poll_flush(cx)
     }

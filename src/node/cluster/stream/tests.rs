@@ -6,8 +6,8 @@ fn secret(text: &str) -> Secret {
     Secret::read(text).expect("a secret")
 }
 
-/// Connects a node with one secret to a node with another one. Returns what the second one read.
-#[allow(clippy::disallowed_methods)] // Joined here.
+/// Connects a client to a server with the given secrets. Returns the bytes that the server read.
+#[allow(clippy::disallowed_methods)] // The thread is joined below.
 fn transfer(client_secret: &str, server_secret: &str) -> io::Result<Vec<u8>> {
     let (client_secret, server_secret) = (secret(client_secret), secret(server_secret));
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

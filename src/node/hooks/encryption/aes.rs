@@ -11,7 +11,7 @@ use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockModeDecrypt, BlockModeEncrypt, KeyIvInit};
 use cbc::{Decryptor, Encryptor};
 
-/// The name in a dataId.
+/// The algorithm's name in a dataId.
 pub const NAME: &str = "aes";
 
 /// Bytes of a new key.
@@ -23,12 +23,12 @@ const IV_BYTES: usize = 16;
 /// Bytes of the longest key in hex.
 const KEY_TEXT_BYTES_MAX: usize = 64;
 
-/// A new data key: random bytes in hex, and that text in Base64.
+/// Generates a data key: random bytes, hex-encoded and then Base64-encoded.
 pub fn new_key() -> String {
     STANDARD.encode(hex::encode(rand::random::<[u8; KEY_BYTES]>()))
 }
 
-/// `None` if the key is not one of this algorithm.
+/// Encrypts `content`. Returns `None` if the key is not a valid AES key.
 pub fn encrypt(key: &str, content: &str) -> Option<String> {
     let (key, iv) = decode_key(key)?;
     let plain = content.as_bytes();
@@ -46,7 +46,7 @@ pub fn encrypt(key: &str, content: &str) -> Option<String> {
     Some(hex::encode(bytes))
 }
 
-/// `None` if the content was not encrypted with this key.
+/// Decrypts `content`. Returns `None` if it was not encrypted with this key.
 pub fn decrypt(key: &str, content: &str) -> Option<String> {
     let (key, iv) = decode_key(key)?;
     let bytes = hex::decode(content).ok()?;
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// `00112233445566778899aabbccddeeff` in Base64, and the same text twice.
+    /// `00112233445566778899aabbccddeeff` in Base64. `LONG` encodes the same text repeated twice.
     const SHORT: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
     const LONG: &str =
         "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmYwMDExMjIzMzQ0NTU2Njc3ODg5OWFhYmJjY2RkZWVmZg==";

@@ -3,15 +3,16 @@
 use super::{PROBLEMS_MAX, Problem};
 use toml::de::DeTable;
 
-/// Bytes up to which all problems are collected. The parser cannot be interrupted, and allocates
-/// for each problem.
+/// Maximum content size for which all problems are collected. The parser cannot be interrupted, and
+/// allocates for each problem.
 const ALL_PROBLEMS_BYTES_MAX: usize = 64 * 1024;
 
 /// The parser's time and memory grow with the number of tokens and, much faster, of tables. This
 /// limit allows about 400 KiB of ordinary TOML.
 const COST_MAX: usize = 200_000;
 
-/// An upper estimate, since it also counts the characters of strings and comments.
+/// Estimates the parsing cost. This is an upper bound, since it also counts characters in strings
+/// and comments.
 fn cost(content: &str) -> usize {
     let cost = |byte| match byte {
         b'.' | b'[' | b'{' => 8,
@@ -21,7 +22,8 @@ fn cost(content: &str) -> usize {
     content.bytes().map(cost).sum()
 }
 
-/// The problems in the order in which the parser finds them; of a long content only the first.
+/// Returns the problems in the order that the parser finds them. For long content, returns only the
+/// first.
 pub fn problems(content: &str) -> Vec<Problem> {
     if cost(content) > COST_MAX {
         return vec![Problem::at(content, 0, "the content is too large for a TOML format check")];

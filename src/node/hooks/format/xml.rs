@@ -8,7 +8,7 @@ use quick_xml::events::{BytesStart, Event};
 /// Checks a content. External entities are never loaded.
 pub fn check(content: &str) -> Result<(), Problem> {
     let mut reader = Reader::from_str(content);
-    // Where the open elements begin.
+    // `open` holds the start offsets of the unclosed elements.
     let (mut open, mut roots) = (Vec::new(), 0_usize);
     let byte = |position: u64| usize::try_from(position).unwrap_or_default();
     loop {

@@ -1,8 +1,9 @@
-//! Whether SnakeYAML can load a text, with the options of Spring Boot.
+//! Checks whether SnakeYAML, with Spring Boot's options, can load a text.
 //!
 //! SnakeYAML reads a dialect of YAML 1.1. The available libraries implement YAML 1.2 or libyaml's
-//! dialect, which differ from it in tabs, indentation, escapes and anchors. So this is a recognizer
-//! of its own. It builds no tree and expands no alias: time and memory are linear in the text.
+//! dialect, which differ from it in tabs, indentation, escapes and anchors, so this module has its
+//! own recognizer. It builds no tree and expands no aliases, so time and memory are linear in the
+//! input.
 
 mod cursor;
 mod scalar;
@@ -19,16 +20,16 @@ use types::{Node, NodeKind};
 /// Maximum nesting depth: SnakeYAML's limit. It also bounds the recursion.
 const DEPTH_MAX: usize = 50;
 
-/// Nodes that aliases may repeat. Spring Boot expands them all.
+/// Maximum nodes that aliases may repeat. Spring Boot expands them all.
 const REPEATED_MAX: u64 = 10_000_000;
 
-/// Nodes between two checks of the deadline. A shorter content never times out.
+/// Number of nodes parsed between deadline checks. Content with fewer nodes never times out.
 const STEP_NODES: u64 = 65_536;
 
 const CORE_PREFIX: &str = "tag:yaml.org,2002:";
 
 /// # Errors
-/// The first problem, or the position at which the check timed out.
+/// Checks YAML content. Returns the first problem, or the position at which the check timed out.
 pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
     let checked = Tokens::new(content).and_then(|tokens| {
         let (anchors, prefixes) = Default::default();
@@ -48,9 +49,9 @@ enum Context {
 
 struct Parser<'a> {
     tokens: Tokens<'a>,
-    /// `None` while the anchored node is incomplete.
+    /// The anchored nodes by name; `None` while a node is still being parsed.
     anchors: HashMap<&'a str, Option<Node>>,
-    /// By tag handle.
+    /// The prefixes that `%TAG` directives define, by tag handle.
     prefixes: HashMap<&'a str, &'a str>,
     depth: usize,
     nodes: u64,
@@ -119,7 +120,8 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// SnakeYAML also loads a lone scalar, but nearly every text that is not YAML is one.
+    /// Parses a document. Unlike SnakeYAML, rejects a lone scalar, because nearly any non-YAML text
+    /// parses as one.
     fn document(&mut self) -> Result<()> {
         let offset = self.tokens.offset()?;
         let node = self.value(Context::Block)?;
@@ -179,7 +181,7 @@ impl<'a> Parser<'a> {
             },
         };
         let node = node.map_err(|reason| Error::new(offset, reason))?;
-        // An anchor of the same name inside the node has replaced this one.
+        // Do not overwrite a nested anchor of the same name, which takes precedence.
         if let Some(slot) = anchor.and_then(|name| self.anchors.get_mut(name)) {
             slot.get_or_insert(node);
         }
@@ -202,7 +204,8 @@ impl<'a> Parser<'a> {
         Err(Error::new(token.offset, reason))
     }
 
-    /// The type that a tag names: `!` for none, and empty if it is not a standard one.
+    /// Returns the standard type that a tag names: `!` for the non-specific tag, and an empty
+    /// string for an unknown tag.
     fn type_name(&self, tag: &'a str) -> &'static str {
         let (handle, suffix) = match tag.strip_prefix("!<").and_then(|it| it.strip_suffix('>')) {
             Some(verbatim) => ("", verbatim),
@@ -307,7 +310,7 @@ impl<'a> Parser<'a> {
 }
 
 impl Mapping {
-    /// `offset` and `source` are those of the key's first token.
+    /// Adds an entry. `offset` and `source` describe the key's first token.
     fn add(&mut self, (offset, source): (usize, &str), key: Node, value: Node) -> Result<()> {
         if key.kind == NodeKind::MergeKey && !value.is_mergeable() {
             return Err(Error::new(offset, "expected a mapping or a list of mappings after <<"));

@@ -18,7 +18,7 @@ const DATE_CHARS: usize = 19;
 /// A change of a config, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Unchanged across retries.
+    /// The event ID, which stays the same across retries.
     pub id: String,
     /// One line of JSON.
     pub body: String,
@@ -29,7 +29,7 @@ pub struct Event {
 pub struct Write<'a> {
     pub command: &'a [u8],
     pub purpose: Purpose,
-    /// `Err`: the reason why the outcome is unknown.
+    /// The store's decision, or the reason why the outcome is unknown.
     pub outcome: Result<&'a Decision, &'a str>,
 }
 
@@ -57,7 +57,7 @@ pub fn from_write(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
     commands.into_iter().zip(later).filter_map(|it| from_command(it, write, settings)).collect()
 }
 
-/// `later`: the number of writes after this one in its batch.
+/// Builds the event for one command. `later` is the number of writes that follow it in its batch.
 fn from_command(
     (command, later): (Command<'_>, u64),
     write: &Write<'_>,

@@ -13,7 +13,8 @@ const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of the TLS handshake, the request and the response together.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of a response body that are read, only so that the receiver's write does not fail.
+/// Maximum response body bytes to read. The body is read only so that the receiver's write does not
+/// fail.
 const RESPONSE_BYTES_MAX: u64 = 64 * 1024;
 
 const EXPECTED: &str = "expected a URL such as https://host:port/path";
@@ -34,7 +35,7 @@ pub enum AddressError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     endpoint: Endpoint,
-    /// `None` for plain HTTP.
+    /// The trust roots; `None` for plain HTTP.
     trust: Option<Trust>,
 }
 

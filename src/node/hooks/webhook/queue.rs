@@ -17,11 +17,12 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::Thread;
 
-/// Maximum number of queued events, and total size of their bodies.
+/// Maximum number of queued events. [`BYTES_MAX`] limits their total size.
 const EVENTS_MAX: usize = 65_536;
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// On a small node the queue gets this fraction of the heap limit, so that it cannot exhaust it.
+/// The queue uses at most the heap limit divided by this, so that it cannot exhaust a small node's
+/// memory.
 const HEAP_LIMIT_DIVISOR: u64 = 16;
 
 /// The file that stores undelivered events across a restart.

@@ -54,7 +54,8 @@ pub fn run(
     }
 }
 
-/// Returns false if the node stops before the event is delivered.
+/// Sends an event, with retries. Returns false if the node stops before the event is delivered or
+/// dropped.
 fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> bool {
     let Settings { address, format, secret, .. } = &queue.settings;
     let content_type = match format {
@@ -107,7 +108,7 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
     false
 }
 
-/// Waits, unless the node stops. New events end `park_timeout` early.
+/// Sleeps for `wait` or until the node stops. Loops because new events end `park_timeout` early.
 fn backoff(queue: &Queue, wait: Duration, epoch: Epoch) {
     let until_us = epoch.elapsed_us() + wait.as_micros() as u64;
     while !queue.is_stopping() {

@@ -44,7 +44,7 @@ impl Secret {
 mod tests {
     use super::*;
 
-    /// The example of the specification's libraries.
+    /// Uses the test vector of the Standard Webhooks libraries.
     #[test]
     fn signature_matches_the_specification() {
         let secret = Secret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();

@@ -98,7 +98,7 @@ fn a_truncated_response_fails() {
 }
 
 #[test]
-fn header_blocks_may_be_split_padded_and_refer_to_each_other() {
+fn split_padded_and_hpack_indexed_headers_are_decoded() {
     let first = block(&[(":status", "200"), ("grpc-status", "12")]);
     let (start, end) = first.split_at(5);
     let padded = [&[3][..], &[0, 0, 0, 0, 16], start, &[0; 3]].concat();

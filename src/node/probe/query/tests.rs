@@ -10,7 +10,8 @@ const NATIVE_PROOF: [u8; 20] = [
     0xeb, 0xe3, 0xdf, 0x2c,
 ];
 
-/// SHA256(secret) xor SHA256(SHA256(SHA256(secret)), nonce), with the other nonce.
+/// SHA256(secret) xor SHA256(SHA256(SHA256(secret)), nonce), with the nonce of the auth switch
+/// request.
 const SHA2_PROOF: [u8; 32] = [
     0xd7, 0x21, 0xe1, 0x83, 0xc1, 0xf0, 0x36, 0xa1, 0x96, 0xc1, 0x38, 0x92, 0x01, 0xb8, 0xd5, 0x3f,
     0x38, 0x06, 0x4a, 0x16, 0xf1, 0xd0, 0x92, 0x36, 0x83, 0xab, 0x88, 0x67, 0x63, 0x15, 0x2d, 0x75,
@@ -107,7 +108,7 @@ fn outcome_is_independent_of_chunking() {
         (is_read_only, with_response(rows(&[["read_only", "ON"]])), Some(ProbeOutcome::ReadOnly)),
         (is_read_only, with_response(rows(&[])), Some(ProbeOutcome::Failed)),
         ("select 1", vec![greeting(CAPABILITIES, ""), error(2)], Some(ProbeOutcome::DatabaseError)),
-        // Too many connections, instead of a greeting.
+        // The server sends an error, such as "too many connections", instead of a greeting.
         ("select 1", vec![error(0)], Some(ProbeOutcome::DatabaseError)),
         ("select 1", vec![greeting(LONG_PASSWORD, "")], Some(ProbeOutcome::Failed)),
         ("select 1", vec![packet(0, b"\x0a5.5")], Some(ProbeOutcome::Failed)),

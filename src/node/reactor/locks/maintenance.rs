@@ -39,7 +39,8 @@ impl LockService {
                 timers = Timers::default();
             }
             let expired = self.read(|locks| {
-                // The Java client drops a notification that arrives before it has begun to wait.
+                // Repeat offers with exponential backoff, because the Java client drops a
+                // notification that arrives before it starts waiting.
                 self.offers.borrow_mut().retain_mut(|offer| {
                     offer.age += 1;
                     !offer.age.is_power_of_two() || self.push_offer(offer, locks)

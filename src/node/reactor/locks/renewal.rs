@@ -15,8 +15,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl LockService {
-    /// Completes a renewal whose `first` attempt has been proposed. The call keeps its place in the
-    /// queue between two cores, which bounds the number of such renewals.
+    /// Completes a renewal whose `first` attempt has been proposed. The call holds its slot in the
+    /// queue between two cores, which bounds the number of pending renewals.
     pub(super) async fn renew(
         &self,
         renewal: LockOperation<'_>,
@@ -34,7 +34,8 @@ impl LockService {
             && now() + RETRY_DELAY < deadline
         {
             sleep(RETRY_DELAY).await;
-            // A renewal moves the lock to its session, and the client may have a new one by now.
+            // Stop if the connection has closed: a renewal moves the lock to its session, and the
+            // client may have a new session by now.
             if !is_typed && self.sessions.borrow().connection(session).is_none() {
                 break;
             }

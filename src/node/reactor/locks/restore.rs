@@ -1,8 +1,8 @@
 //! Blocks locks after `nacre restore` or `nacre cluster recover`. The state may lack the last
 //! grants of the previous cluster, whose holders may still be working.
 //!
-//! The lock header names the cluster that made the last acquisition. Locks are blocked while that
-//! is another cluster, for at most its longest lease from the start of this node.
+//! The lock header records the cluster that made the last acquisition. While that is another
+//! cluster, locks are blocked for at most its longest lease, counted from this node's start.
 
 use super::{LockService, STARTING};
 use crate::telemetry::counter::Gauge;
@@ -32,7 +32,8 @@ impl LockService {
         Ok(is_inherited.then_some(left_ms.div_ceil(1_000)))
     }
 
-    /// Ends the wait on all nodes, also for their later starts. False if there is none.
+    /// Unblocks locks on all nodes, including after their restarts. Returns false if locks are not
+    /// blocked.
     ///
     /// # Errors
     /// The node is starting, or the command was not committed.
@@ -69,8 +70,8 @@ impl LockService {
         members.set_alert(ALERT, alert);
     }
 
-    /// Reports the wait and commits its end, which a restart would otherwise undo. Runs as long as
-    /// the core does, because a node that joins receives the state later.
+    /// Reports blocked locks and commits the end of the wait, so that a restart does not block them
+    /// again. Runs as long as the core does, because a joining node receives the state later.
     pub async fn monitor_blocked(self: Rc<Self>, members: Members) {
         loop {
             self.report_blocked(&members);

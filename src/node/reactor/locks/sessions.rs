@@ -7,11 +7,12 @@ use nacre_shards::message::waiter::Waiter;
 use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once};
 use std::hash::{BuildHasher, RandomState};
 
-/// Bounded by the node's connections and pending calls. Connections have even ids, calls odd ones.
+/// The lock sessions of this node, bounded by its connections and pending calls. Connection
+/// sessions have even IDs, call sessions odd IDs.
 pub struct Sessions {
     process: u64,
     calls_started: u64,
-    /// Where the notices of each connection go.
+    /// The waiter that receives each connection's notices.
     connections: AHashMap<Session, Waiter>,
     calls: AHashMap<Waiter, Session>,
     grants: AHashMap<Session, OnceSender<LockOutcome>>,
@@ -41,7 +42,8 @@ impl Sessions {
         self.connections.remove(&session).map(|_| session)
     }
 
-    /// `None` if the session is not an open connection of this node.
+    /// Returns the session's waiter, or `None` if the session is not an open connection of this
+    /// node.
     pub fn connection(&self, session: Session) -> Option<Waiter> {
         self.connections.get(&session).copied()
     }

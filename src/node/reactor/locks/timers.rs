@@ -8,13 +8,14 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// The most that one tick counts. The rest is a stall, during which clients could not renew.
+/// Maximum time that one tick adds to the clock. Any excess was a stall, during which clients could
+/// not renew.
 const TICK_MAX: Duration = Duration::from_millis(500);
 
 /// Delay before an expiry that was not committed is proposed again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Expiries proposed in one tick, so that they leave room in the write queue.
+/// Maximum expiries proposed per tick, so that they do not fill the write queue.
 const EXPIRIES_PER_TICK_MAX: usize = 512;
 
 /// The timers of one leader term. A new leader starts with none, which restarts every timeout.

@@ -13,7 +13,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 
-/// Sends back what it receives. Done when its last connection is closed.
+/// An echo handler. Sets `done` when its last connection closes.
 #[derive(Default)]
 struct Echo {
     connections: usize,
@@ -77,7 +77,7 @@ fn echo_core_sleeps_between_requests_and_replies_to_all() {
 }
 
 #[test]
-fn an_idle_core_takes_no_turns_until_its_deadline() {
+fn idle_core_sleeps_until_its_deadline() {
     let core = spawn_core(0, || async {
         let (mut engine, parker) = engine_and_parker(core_waker());
         engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap();

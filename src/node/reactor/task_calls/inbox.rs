@@ -1,4 +1,4 @@
-//! Messages of a stream's client that its task has not taken yet.
+//! Queues the client messages of a stream until its task reads them.
 
 use crate::reactor::limits::{
     TASK_MESSAGE_BYTES_MAX, TASK_MESSAGE_BYTES_PER_CORE_MAX, TASK_MESSAGES_MAX,
@@ -16,8 +16,8 @@ pub type InboxBytes = Rc<Cell<usize>>;
 #[derive(Debug, PartialEq, Eq)]
 pub struct InboxFullError(pub String);
 
-/// The reactor's side of an inbox. `None`: the task has dropped its side. Most streams do so and
-/// are long-lived, so they keep no buffer.
+/// The reactor's side of an inbox. Holds `None` once the task has dropped its side, as most
+/// long-lived streams do, so that they keep no buffer.
 #[derive(Debug)]
 pub struct InboxQueue(RefCell<Option<Box<Messages>>>);
 

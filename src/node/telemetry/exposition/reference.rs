@@ -1,6 +1,6 @@
 //! The metrics of Nacos (`ops.md` 10), which published dashboards use.
 //!
-//! Some duplicate values that also have another name. Metrics of components that this server lacks
+//! Some of these metrics duplicate nacre's own. Metrics of components that this server lacks
 //! (certain queues) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
 use super::{CONNECTIONS, Labels, Page, Scrape, seconds, write_counter, write_gauge, write_timer};
@@ -14,8 +14,8 @@ use std::fmt;
 /// Module, name, value.
 type MonitorValue = (&'static str, &'static str, f64);
 
-/// The label of Nacos' gRPC executor. Here the cores are its pool, because each handles the
-/// requests that it receives.
+/// The label of Nacos' gRPC executor. The cores stand in for its thread pool, because each core
+/// handles the requests that it receives.
 const EXECUTOR: &str = "grpcSdkServer";
 
 pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
@@ -65,7 +65,7 @@ impl Scrape {
         let services = gauge(Gauge::Services);
         let values = [
             ("serviceCount", services),
-            // The name in the oldest dashboards.
+            // The oldest dashboards use this name for `serviceCount`.
             ("domCount", services),
             ("ipCount", gauge(Gauge::Instances)),
             ("subscriberCount", gauge(Gauge::Subscribers)),
@@ -210,7 +210,7 @@ impl Scrape {
         Ok(())
     }
 
-    /// Nacos' timer. Its labels are in camel case, which breaks Prometheus' rules.
+    /// Writes Nacos' gRPC request timer. Its camel-case labels break Prometheus' naming rules.
     fn server_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "grpc_server_requests_seconds";
         let help = "gRPC requests, by type and outcome";
@@ -245,7 +245,8 @@ impl Scrape {
         Ok(())
     }
 
-    /// Nacos' counts of the log. The metric's name ends in a type, which breaks Prometheus' rules.
+    /// Writes Nacos' Raft log counts. The metric name ends in a type name, which breaks Prometheus'
+    /// naming rules.
     fn summaries(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Log entries applied, and reads from the leader";
         let name = "nacos_monitor_summary";

@@ -30,7 +30,7 @@ pub struct HostInfo {
     pub(super) sysctls: BTreeMap<String, String>,
     /// The hard limit of open files of this process; `u64::MAX` is no limit.
     pub nofile: u64,
-    /// Its hard limit of locked memory, in bytes; `u64::MAX` is no limit.
+    /// The hard limit of locked memory of this process; `u64::MAX` is no limit.
     pub memlock_bytes: u64,
     /// The process has CAP_IPC_LOCK: no limit of locked memory applies.
     pub ipc_lock: bool,
@@ -76,12 +76,11 @@ impl HostInfo {
         self.sysctls.get(name).map(String::as_str)
     }
 
-    /// A setting that consists of one number.
     pub fn number(&self, name: &str) -> Option<u64> {
         self.sysctl(name)?.parse().ok()
     }
 
-    /// The numbers of a setting that has several.
+    /// Parses a sysctl that consists of several numbers.
     pub fn numbers(&self, name: &str) -> Vec<u64> {
         let words = self.sysctl(name).unwrap_or_default().split_whitespace();
         words.filter_map(|word| word.parse().ok()).collect()
@@ -101,8 +100,8 @@ fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next())
 }
 
-/// The hard limit in a line with label, soft limit, hard limit, unit. A node raises its soft limit
-/// by itself.
+/// Parses a hard limit from `/proc/self/limits`. The soft limit is ignored, because a node raises
+/// it at startup.
 fn hard_limit(limits: &str, label: &str) -> u64 {
     let rest = limits.lines().find_map(|line| line.strip_prefix(label));
     match rest.and_then(|rest| rest.split_whitespace().nth(1)) {
@@ -112,7 +111,7 @@ fn hard_limit(limits: &str, label: &str) -> u64 {
     }
 }
 
-/// The word in brackets.
+/// Returns the selected option of a sysfs list such as `always [madvise] never`.
 fn selected_option(text: &str) -> String {
     let inside = text.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
     inside.map_or("", |(word, _)| word).to_owned()

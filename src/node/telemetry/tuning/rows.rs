@@ -3,18 +3,18 @@
 use super::{HostInfo, Row, SettingStatus};
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 
-/// Connections that wait to be accepted, per listener: the number that arrives in a tenth of a
-/// second during a reconnect storm.
+/// The recommended accept backlog per listener: the connections that arrive in 100 ms during a
+/// reconnect storm.
 const BACKLOG: u64 = 4_096;
 
-/// Packets that wait for a busy core: those of a quarter of a second with a million clients that
-/// send a keep-alive every five seconds, in both directions.
+/// The recommended `netdev_max_backlog`: 250 ms of packets in both directions, for a million
+/// clients that each send a keep-alive every five seconds.
 const PACKETS: u64 = 100_000;
 
 /// The server's ports, which no outgoing connection may use.
 const PORTS: [u64; 4] = [7_848, 8_848, 9_848, 9_849];
 
-/// Descriptors that the process needs besides those of the ring's table.
+/// File descriptors that the process needs in addition to the io_uring file table.
 const OWN_FILES: u64 = 256;
 
 /// The kernel distributes connections to listeners by hash: a core may get this percentage of its
@@ -398,7 +398,7 @@ mod tests {
         host.nofile = 20_000;
         let row = find_row(&host, "open files (ulimit -n)");
         assert_eq!((row.status, row.recommended.as_str()), (SettingStatus::Change, ">= 550257"));
-        // That requires 28 rings for each of the two cores.
+        // With this file limit, each of the two cores needs 28 rings.
         let row = find_row(&host, "locked memory (ulimit -l)");
         assert_eq!(row.status, SettingStatus::Change, "{row:?}");
         host.ipc_lock = true;

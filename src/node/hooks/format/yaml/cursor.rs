@@ -4,7 +4,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 #[derive(Debug)]
 pub struct Error {
-    /// In bytes.
+    /// Byte offset of the error.
     pub offset: usize,
     pub reason: String,
 }
@@ -15,7 +15,7 @@ impl Error {
     }
 }
 
-/// What [`Cursor::peek`] returns at the end. A valid text does not contain it.
+/// The value that [`Cursor::peek`] returns at the end of the input. Valid YAML never contains it.
 pub const END: char = '\0';
 
 pub fn is_break(char: char) -> bool {
@@ -43,12 +43,12 @@ pub fn is_printable(char: char) -> bool {
 #[derive(Debug, Clone, Copy)]
 pub struct Cursor<'a> {
     text: &'a str,
-    /// In bytes.
+    /// The position in bytes.
     pub offset: usize,
-    /// In characters.
+    /// The position in characters.
     pub index: usize,
     pub line: usize,
-    /// From 0.
+    /// The zero-based column.
     pub column: isize,
 }
 
@@ -108,7 +108,8 @@ impl<'a> Cursor<'a> {
         self.column == 0 && self.rest().starts_with(marker) && is_separator(self.peek_at(3))
     }
 
-    /// An error at this position. A tab here is the likelier cause.
+    /// Creates an error at this position. If the character there is a tab, reports the tab as the
+    /// likelier cause.
     pub fn error(&self, reason: &str) -> Error {
         let is_tab = self.peek() == '\t';
         Error::new(

@@ -84,7 +84,8 @@ pub fn block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
     }
     let least = (indent + 1).max(1);
     let mut indent = least + increment.map_or(0, |increment| increment as isize - 1);
-    // Otherwise the deepest of the leading blank lines and the first line of text decides.
+    // Without an explicit indentation indicator, use the deepest indentation of the leading blank
+    // lines and the first line of text.
     while increment.is_none() && (cursor.peek() == ' ' || is_break(cursor.peek())) {
         if cursor.advance() == ' ' {
             indent = indent.max(cursor.column);

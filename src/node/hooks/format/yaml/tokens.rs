@@ -4,7 +4,7 @@ use super::cursor::{self, Cursor, END, Error, Result, ends_line, is_break, is_se
 use super::scalar;
 use std::collections::VecDeque;
 
-/// Characters from the start of a key to its colon. This also bounds the lookahead.
+/// Maximum characters from the start of a key to its colon. This also bounds the lookahead.
 const KEY_CHARS_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,10 +49,10 @@ impl Token<'_> {
 /// The start of a node that is a key if a colon follows on its line.
 struct KeyCandidate<'a> {
     start: Cursor<'a>,
-    /// The number of tokens before it.
+    /// The number of tokens before this candidate.
     number: usize,
     brackets: usize,
-    /// It is indented like its siblings, so it cannot be anything else.
+    /// The candidate is indented like its sibling keys, so it must be a key.
     is_required: bool,
 }
 
@@ -70,7 +70,7 @@ pub struct Tokens<'a> {
     queue: VecDeque<Token<'a>>,
     /// The number of tokens that have left the queue.
     consumed: usize,
-    /// At most one for each level of brackets, outermost first.
+    /// The pending key candidates: at most one per bracket level, outermost first.
     candidates: VecDeque<KeyCandidate<'a>>,
     /// The columns of the open blocks.
     indents: Vec<isize>,

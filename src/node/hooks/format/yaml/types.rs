@@ -23,7 +23,7 @@ pub const NAMES: [&str; 13] = [
 const UNKNOWN_TAG: &str = "unknown tag; quote a value that starts with !";
 const WRONG_TYPE: &str = "the value does not have the type of its tag";
 
-/// Longer plain scalars are always strings.
+/// Maximum length of a number. Longer plain scalars are always strings.
 const NUMBER_BYTES_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,8 @@ pub enum NodeKind {
     Mapping {
         entries: u32,
     },
-    /// Whether all items are mappings, and whether each of them has one entry.
+    /// `has_mappings`: all items are mappings. `has_pairs`: all items are mappings with exactly one
+    /// entry.
     List {
         has_mappings: bool,
         has_pairs: bool,
@@ -49,9 +50,9 @@ impl NodeKind {
 #[derive(Debug, Clone, Copy)]
 pub struct Node {
     pub kind: NodeKind,
-    /// A hash of its type and value.
+    /// A hash of the node's type and value.
     pub fingerprint: u64,
-    /// Its nodes, with aliases expanded.
+    /// The number of nodes in this subtree, with aliases expanded.
     pub size: u64,
 }
 
@@ -68,7 +69,7 @@ impl Node {
         Self { kind, fingerprint: hash(kind == NodeKind::EMPTY_LIST), size: 1 }
     }
 
-    /// `tag` is one of [`NAMES`], `!`, or empty if it is unknown.
+    /// Creates a scalar node. `tag` is one of [`NAMES`], `!`, or empty for an unknown tag.
     pub fn scalar(text: &str, is_plain: bool, tag: Option<&str>) -> Result<Self, &'static str> {
         let name = match tag {
             None if !is_plain => "str",
@@ -190,7 +191,7 @@ fn integer(text: &str) -> Option<u64> {
         [b'0', ..] => (8, text),
         _ => (10, text),
     };
-    // Modulo a prime, so that a number may have any length.
+    // Reduce modulo a prime, so that numbers of any length can be hashed.
     let append = |number: u128, base: u32, digit: u128| {
         (number * u128::from(base) + digit) % ((1 << 89) - 1)
     };
