@@ -1,7 +1,7 @@
 //! A line diff that is bounded by work, not by time, so that the same texts always give the same
 //! result. `similar` can be stopped only by a deadline.
 //!
-//! It is Myers' greedy search over the lines that occur in both texts.
+//! The algorithm is Myers' greedy search over the lines that occur in both texts.
 
 use ahash::AHashMap;
 use similar::udiff::UnifiedHunkHeader;
@@ -12,7 +12,7 @@ use std::ops::Range;
 /// furthest point, so the result may not be minimal. Memory grows with the square of this number.
 const ROUND_EDITS_MAX: usize = 1_024;
 
-/// Line comparisons of one diff. Beyond it, the remaining lines are one edit.
+/// Maximum line comparisons per diff. At the limit, all remaining lines become one edit.
 const STEPS_MAX: usize = 8_000_000;
 
 /// Unchanged lines around an edit in a hunk.
@@ -26,7 +26,7 @@ pub struct Edit {
 }
 
 pub struct LineDiff {
-    /// In order, with unchanged lines between them.
+    /// The edits in line order, separated by unchanged lines.
     pub edits: Vec<Edit>,
     /// The work limit was reached, so the last edit may include any number of unchanged lines.
     pub is_coarse: bool,
@@ -119,8 +119,8 @@ fn shared_lines(texts: [&[&str]; 2]) -> [(Vec<usize>, Vec<usize>); 2] {
     texts.map(|ids| ids.into_iter().zip(0..).filter(|(id, _)| occurs[*id] == [true; 2]).unzip())
 }
 
-/// Whether an insertion or deletion among repeated lines can move up to the previous edit. Together
-/// they are usually one changed line.
+/// Returns true if `edit`, an insertion or deletion among repeated lines, can be shifted up to join
+/// `last`. Such a pair is usually one changed line.
 fn can_join(last: &Edit, edit: &Edit, [old, new]: [&[&str]; 2], steps: &mut usize) -> bool {
     let (lines, range) = match (edit.old.is_empty(), edit.new.is_empty()) {
         (true, _) => (new, &edit.new),
@@ -145,9 +145,9 @@ struct Search<'a> {
 #[derive(Clone, Copy)]
 struct Path {
     end: (u32, u32),
-    /// Equal lines that lead to `end`.
+    /// The number of equal lines directly before `end`.
     equal: u32,
-    /// Its predecessor in the previous row.
+    /// The index of the preceding path in the previous row.
     parent: u32,
 }
 
@@ -199,7 +199,7 @@ impl Search<'_> {
         (x as usize, y as usize)
     }
 
-    /// Follows equal lines.
+    /// Extends a path from `(x, y)` for as long as the lines are equal.
     fn extend(&mut self, (x, y): (u32, u32), parent: usize) -> Option<Path> {
         let (old, new) = (self.old.get(x as usize..)?, self.new.get(y as usize..)?);
         let mut equal = 0;
@@ -231,7 +231,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn edits_are_a_shortest_patch(old in "([abcx]\n){0,30}", new in "([abcy]\n){0,30}") {
+        fn diff_produces_a_minimal_patch(old in "([abcx]\n){0,30}", new in "([abcy]\n){0,30}") {
             let (old, new) = (lines(&old), lines(&new));
             let edits = diff(&old, &new).edits;
             prop_assert_eq!(&patched(&old, &new, &edits), &new);

@@ -1,8 +1,8 @@
-//! The decision for a persistent instance.
+//! Reconciliation rules for persistent instances.
 //!
-//! An instance differs from a config in two ways. It has no history, so a change is a user's only
-//! if its server stayed up. And registering it is an event even if the content stays equal: that is
-//! all a client does when it moves to the server that holds its copy.
+//! An instance differs from a config in two ways. It has no history, so a change can be attributed
+//! to a user only if the server has not restarted. Also, a registration matters even if the content
+//! is unchanged: a client that moves to the server with the copy simply registers there.
 //!
 //! The caller follows the protocol of the crate with this module's [`decide`]. With each baseline
 //! it stores [`Registrations::in_sync`] or [`Registrations::after_write`].
@@ -31,7 +31,7 @@ pub struct Evidence {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
     pub stamp: Option<u64>,
-    /// A client has registered over the existing instance, so it is more than a copy.
+    /// A client has re-registered the existing instance, so it is no longer just a copy.
     pub is_claimed: bool,
 }
 
@@ -42,7 +42,7 @@ pub struct Registrations {
     pub remote: Registration,
 }
 
-/// Why a write that the versions allow may undo a user's change.
+/// The reason why a write that the versions allow might still undo a user's change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ambiguity {
     /// The change on this side may be a restore or data loss.
@@ -56,7 +56,7 @@ pub enum Ambiguity {
 /// Decides as [`crate::decide`] does, unless the write is ambiguous.
 ///
 /// # Errors
-/// The write is ambiguous. The caller treats that as a conflict.
+/// Returns the [`Ambiguity`], which the caller treats as a conflict.
 pub fn decide<D: Clone + Eq>(
     baseline: Option<&Baseline<D>>,
     registrations: &Registrations,
@@ -104,7 +104,8 @@ impl Registrations {
         Self { local: registration(Replica::Local), remote: registration(Replica::Remote) }
     }
 
-    /// After [`Decision::InSync`]. `pending` is the target of the baseline's pending write.
+    /// Returns the registrations to store after [`Decision::InSync`]. `pending` is the target of
+    /// the baseline's pending write.
     #[must_use]
     pub fn in_sync(
         &self,
@@ -114,7 +115,8 @@ impl Registrations {
         Self::from_fn(|side| self.on(side).observed(stamp(side), pending == Some(side)))
     }
 
-    /// After a write to `target`, whose instance then had the stamp `written`.
+    /// Returns the registrations to store after a write to `target` that produced the stamp
+    /// `written`.
     #[must_use]
     pub fn after_write(
         &self,

@@ -75,18 +75,18 @@ pub struct Version<D> {
     pub digest: Option<D>,
     /// A number that increases with every write and deletion of the item, and may increase for
     /// other reasons. `Some(0)` if the side records deletions but has no record for an absent item.
-    /// `None` if the side has no such number: every change is then taken as a user's.
+    /// `None` if the side has no revisions: every change is then attributed to a user.
     pub revision: Option<u64>,
 }
 
-/// What both sides last had in common.
+/// The last state in which both sides were in sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Baseline<D> {
     /// The baseline is valid for this cluster only.
     pub cluster: ClusterId,
     /// `None` is a tombstone: it keeps a restore from bringing a deleted item back.
     pub digest: Option<D>,
-    /// The highest revisions seen. Only a change with a higher one is a user's.
+    /// The highest revisions seen. A change is attributed to a user only if its revision is higher.
     pub local_revision: Option<u64>,
     pub remote_revision: Option<u64>,
     /// A write that was started and whose outcome is unknown.
@@ -123,7 +123,7 @@ pub enum Decision {
     Conflict(Conflict),
 }
 
-/// Why neither side may replace the other.
+/// The reason why neither side may overwrite the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conflict {
     NoBaseline,

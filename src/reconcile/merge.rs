@@ -42,7 +42,8 @@ impl<'a> Side<'a> {
         Some(Self { lines, edits, merged: (0, 0) })
     }
 
-    /// The position of a base line that is not before the end of the last merged edit.
+    /// Maps a line index in the base to this side. The line must not precede the end of the last
+    /// merged edit.
     fn position(&self, base: usize) -> usize {
         base - self.merged.0 + self.merged.1
     }
@@ -160,14 +161,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_single_change_is_kept(base in "([abc]\n){0,12}", text in "([abd]\n){1,12}") {
+        fn merge_keeps_one_sided_or_identical_change(base in "([abc]\n){0,12}", text in "([abd]\n){1,12}") {
             for (mine, theirs) in [(&text, &base), (&base, &text), (&text, &text)] {
                 prop_assert_eq!(chunks(&base, mine, theirs), [json!({ "text": text })]);
             }
         }
 
         #[test]
-        fn no_new_line_is_lost(
+        fn merge_never_loses_added_lines(
             base in "([abc]\n){0,9}", mine in "([abm]\n){0,9}", theirs in "([act]\n){0,9}",
         ) {
             let parts = chunks(&base, &mine, &theirs);

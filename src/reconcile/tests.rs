@@ -13,14 +13,14 @@ pub const SEEDS: u64 = 20_000;
 pub const EVENTS: usize = 60;
 pub const SIDES: [Replica; 2] = [Replica::Local, Replica::Remote];
 
-/// One state of a side, with what only the simulation knows about it.
+/// One state of a side, including history that the reconciler cannot see.
 #[derive(Debug, Clone, Default)]
 struct State {
     content: Option<u32>,
     revision: u64,
-    /// The user's write that produced it; 0 for an empty store.
+    /// The ID of the user write that produced this state; 0 for an empty store.
     write: u32,
-    /// The writes that this one has superseded.
+    /// The IDs of the writes that `write` has superseded.
     ancestors: BTreeSet<u32>,
 }
 
@@ -87,7 +87,8 @@ impl Simulation {
         }
     }
 
-    /// Goes back to a backup; the first one is the empty store. nacre gets a new cluster id.
+    /// Restores a random earlier state, possibly the empty store. A restored nacre gets a new
+    /// cluster id.
     fn restore(&mut self, at: usize) {
         let kept = self.random.random_range(1..=self.stores[at].0.len());
         self.stores[at].0.truncate(kept);
@@ -128,7 +129,7 @@ impl Simulation {
             let at = self.random.random_range(0..2);
             self.user_writes(at);
         }
-        // A crash, or the condition of the write fails.
+        // Skip the write if the reconciler crashes or the compare-and-set fails.
         let replaced = self.stores[to].current().clone();
         if self.fault() || replaced.revision != states[to].revision {
             return decision;
@@ -191,7 +192,7 @@ impl Drop for Replay {
 }
 
 #[test]
-fn nothing_is_lost_and_the_sides_converge_or_conflict() {
+fn sync_loses_no_write_and_converges_or_reports_conflict() {
     if let Ok(seed) = std::env::var("NACRE_RECONCILE_SEED") {
         return Simulation::new(seed.parse().unwrap()).run();
     }
@@ -205,7 +206,7 @@ fn nothing_is_lost_and_the_sides_converge_or_conflict() {
 }
 
 #[test]
-fn without_faults_changes_of_one_side_at_a_time_never_conflict() {
+fn one_sided_changes_never_conflict_without_faults() {
     for seed in 0..100 {
         let mut simulation = Simulation { has_faults: false, ..Simulation::new(seed) };
         for _ in 0..EVENTS {

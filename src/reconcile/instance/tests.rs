@@ -10,7 +10,7 @@ use crate::{ClusterId, Version};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// What produced a state; only the simulation knows it.
+/// The cause of a state. The reconciler under test cannot see it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Origin {
     #[default]
@@ -24,9 +24,9 @@ struct State {
     content: Option<u32>,
     stamp: u64,
     origin: Origin,
-    /// A client has registered it since the last stored baseline.
+    /// A client has registered the instance since the last stored baseline.
     is_unsynced: bool,
-    /// A client has registered over an instance that was in a stored baseline.
+    /// A client has re-registered an instance that was in a stored baseline.
     is_claimed: bool,
 }
 
@@ -72,7 +72,7 @@ impl Simulation {
         }
     }
 
-    /// Whether the reconciler crashes now.
+    /// Randomly injects a crash of the reconciler. Returns true if it crashed.
     fn crashes(&mut self) -> bool {
         let crashes = self.has_faults && self.random.random_ratio(1, 12);
         self.servers.iter_mut().for_each(|server| server.is_watched &= !crashes);
@@ -166,7 +166,7 @@ impl Simulation {
         kind < 3
     }
 
-    /// The properties of a write that no user has confirmed.
+    /// Asserts the safety properties of a write that no user has confirmed.
     fn check(&self, target: Replica, has_baseline: bool) {
         let (server, source) = (&self.servers[index(target)], &self.servers[index(target.other())]);
         let (replaced, source) = (server.state, source.state);
@@ -222,7 +222,7 @@ impl Simulation {
 }
 
 #[test]
-fn no_registration_is_lost_and_no_retired_instance_returns() {
+fn sync_never_loses_registrations_or_resurrects_instances() {
     if let Ok(seed) = std::env::var("NACRE_RECONCILE_SEED") {
         return Simulation::new(seed.parse().unwrap()).run();
     }
