@@ -33,7 +33,7 @@ const CA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// The codes of a failed compare-and-set, and of a namespace that already exists.
 const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
 
-/// Parts of the errors about a server that is not nacre.
+/// Message fragments for errors about a server that is not nacre.
 pub const NO_API: &str = "no nacre API at this address";
 pub const NOT_NACRE: &str = "not a nacre server";
 
@@ -47,7 +47,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Whether the namespace was created. The server also stores configs under other IDs.
+    /// Returns true if the namespace has been created. The server also accepts configs under IDs
+    /// that were never created.
     pub fn has_namespace(&self) -> Result<bool, Error> {
         let pairs = [("customNamespaceId", &*self.namespace)];
         Ok(self.namespace == PUBLIC
@@ -71,7 +72,8 @@ struct Node {
 }
 
 impl Client {
-    /// Validates the options; sends nothing. `hold` is how long a server may hold a request.
+    /// Validates the options without connecting. `hold` is the time for which a server may hold a
+    /// long poll; it is added to the timeout.
     pub fn new(
         options: &Connection,
         environment: &Environment,
@@ -142,7 +144,7 @@ impl Client {
         }))
     }
 
-    /// Checks that the node belongs to the same cluster as those before it, and logs in.
+    /// Checks that the node is in the same cluster as the nodes contacted earlier, and logs in.
     fn connect(&self, node: &Node) -> Result<(), Error> {
         if node.is_connected.load(Ordering::Relaxed) {
             return Ok(());
@@ -162,7 +164,7 @@ impl Client {
             return Err(Error::Unavailable(format!("{base}: {reason}")));
         };
         self.lacks_administrator.store(state["auth_admin_request"] == "true", Ordering::Relaxed);
-        // Standalone servers can share a database.
+        // Standalone servers that share an external database have different cluster IDs.
         let expected = self.cluster_id.get_or_init(|| id.to_owned());
         if expected != id && state["external_database"] != "true" {
             let (id, expected) = (escape::line(id), escape::line(expected));
@@ -179,7 +181,7 @@ impl Client {
         Ok(())
     }
 
-    /// What the user can do about a denial.
+    /// Returns a hint to append to an access-denied message.
     fn remedy(&self, reason: &str) -> &'static str {
         match reason {
             _ if self.lacks_administrator.load(Ordering::Relaxed) => {
@@ -199,13 +201,13 @@ impl Client {
             401 | 403 => Error::Denied(format!("{text}{}", self.remedy(&text))),
             _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base())),
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
-            // A 404 without a code is about the route, not the resource.
+            // A 404 without an error code means an unknown route, not a missing resource.
             _ if error.is_absent() && error.code != 0 => Error::NotFound(text),
             _ => Error::Request(text),
         }
     }
 
-    /// The data of a GET request.
+    /// Sends a GET request and deserializes the response data.
     pub fn get<T: DeserializeOwned>(&self, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
         parse(path, self.call(|http| http.json(Method::Get, path, pairs, &[]))?)
     }
@@ -276,7 +278,8 @@ fn parse<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
         .map_err(|error| Error::Request(format!("unexpected response to {path}: {error}")))
 }
 
-/// Completes an address. The target of the result is the context path, without a trailing slash.
+/// Parses an address and fills in the default scheme, port and context path. The result's `target`
+/// is the context path, without a trailing slash.
 fn endpoint(address: &str, context_path: Option<&str>, has_ca: bool) -> Result<Endpoint, String> {
     let address = address.trim();
     let is_url = address.contains("://");
@@ -322,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_completed() {
+    fn addresses_get_default_scheme_port_and_context_path() {
         for (address, context_path, has_ca, url) in [
             ("a", None, false, "http://a:8848/nacos"),
             (" [::1]:80 ", None, true, "https://[::1]:80/nacos"),
@@ -336,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_addresses_are_rejected_without_repeating_secrets() {
+    fn invalid_addresses_are_rejected_without_leaking_secrets() {
         for address in ["", "a:b", "ftp://a", "https://u:secret@a", "a/b?secret", "http://a"] {
             assert!(!endpoint(address, None, true).unwrap_err().contains("secret"), "{address}");
         }

@@ -16,7 +16,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-/// History entries that are searched for the previous content.
+/// Maximum history entries that a rollback searches for the previous content.
 const ROLLBACK_ENTRIES_MAX: usize = 500;
 
 pub fn get(session: &Session, name: &ConfigName) -> Result<(), Error> {
@@ -44,7 +44,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     };
     let content = content.map_err(|reason| Error::file(&put.file, reason))?;
     let mut validator = Validator::new(check_format, put.no_validate);
-    // The server rejects an illegal name even for a read.
+    // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
     let current = match read_if(session, &key, &put.write) {
         Err(error @ Error::Request(_)) => {
             validator.check(&key, true, "text", &content);
@@ -60,7 +60,8 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
         }
         None => {
             if !session.has_namespace()? {
-                // Fails unless the ID is in use although the namespace was never created.
+                // Listing fails for an unknown namespace, unless configs already exist under its
+                // ID.
                 api::list(session, Some(&key.group))?;
             }
             new_metadata(&key)
@@ -128,7 +129,6 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
     })
 }
 
-/// Prints the content of a history entry.
 pub fn print_version(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
     let entry = api::history_entry(session, &name.into(), &id.to_string())?;
     session.output.content(&entry_json(&entry), entry.content.as_deref().unwrap_or_default())
@@ -175,7 +175,7 @@ pub fn new_metadata(key: &Key) -> Metadata {
     Metadata { config_type: content::type_by_extension(&key.data_id).into(), ..Metadata::default() }
 }
 
-/// Replaces `current` with a content, or deletes it, and reports the result.
+/// Replaces `current` with `new`, or deletes the config if `new` is `None`, and prints the result.
 fn change(
     session: &Session,
     key: Key,

@@ -40,7 +40,7 @@ impl Error {
         match self {
             Self::NotFound(_) => NEGATIVE,
             Self::Input(_) | Self::Request(_) | Self::Unavailable(_) | Self::OutputClosed => 2,
-            // 3 is an invalid server setting.
+            // Exit code 3 is reserved for invalid server settings.
             Self::Denied(_) => 4,
             Self::Conflict(_) => 5,
             Self::Undelivered(_) => 6,

@@ -29,7 +29,7 @@ pub fn response(status: u16, text: &str, login: &Login) -> String {
 }
 
 fn denial(text: &str, login: &Login) -> String {
-    // The denial of a batch names the config.
+    // When a batch is denied, the text starts with the name of the config.
     if let Some((config, reason)) = text.split_once(": ")
         && config.starts_with("failed to write ")
     {
@@ -90,7 +90,7 @@ mod tests {
     use nacre_shards::naming::check::ParamError;
 
     #[test]
-    fn every_denial_is_translated() {
+    fn every_auth_denial_gets_a_readable_message() {
         let token = Login::Token("t".to_owned());
         let password = Login::Password { user: "alice".to_owned(), password: "p".to_owned() };
         for (denial, login, expected) in [
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_names_are_translated() {
+    fn name_validation_errors_get_a_readable_message() {
         let too_long = ParamError::TooLong { name: "dataId", max: 256 }.to_string();
         assert_eq!(invalid_parameter(&too_long), "the data ID is longer than 256 characters");
         let illegal = format!("caused: {};", ParamError::IllegalCharacters { name: "group" });

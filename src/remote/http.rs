@@ -17,7 +17,8 @@ use ureq::unversioned::transport::DefaultConnector;
 /// Maximum response size in bytes. A larger page of configs is requested in smaller parts.
 pub const RESPONSE_BYTES_MAX: u64 = 96 * 1024 * 1024;
 
-/// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
+/// The `casMd5` for creating a config. It matches no content, and servers ignore `casMd5` if the
+/// config does not exist.
 pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,7 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Minimum milliseconds between logins, so that a missing permission does not cause a login flood.
 const LOGIN_EVERY_MS: u64 = 2_000;
 
-/// The [`HttpError::status`] of a permanent error that no server has reported.
+/// The [`HttpError::status`] of a permanent error that was raised locally.
 const LOCAL_ERROR: u16 = 1;
 
 pub type Pair<'a> = (&'a str, &'a str);
@@ -109,14 +110,14 @@ pub struct Limits {
 
 pub struct HttpClient {
     agent: Agent,
-    /// Without a slash at the end.
+    /// The base URL, without a trailing slash.
     base: String,
     login: Login,
     token: ArcSwapOption<String>,
     clock: Epoch,
     /// Time of the last login, in ms since the start; 0 if there was none.
     logged_in_ms: AtomicU64,
-    /// When to log in again, so that the token does not expire; in ms since the start.
+    /// The time to renew the token before it expires, in ms since the start.
     renew_ms: AtomicU64,
     resolver: PinnedResolver,
     /// The login path, determined by the first login.
@@ -178,7 +179,6 @@ impl HttpClient {
         }
     }
 
-    /// The normalized base URL.
     pub fn base(&self) -> &str {
         &self.base
     }
@@ -203,9 +203,6 @@ impl HttpClient {
     }
 
     /// Sends a request and returns the body of a 200 response.
-    ///
-    /// # Errors
-    /// There is no response, or it has another status.
     pub fn text(
         &self,
         method: Method,
@@ -255,7 +252,7 @@ impl HttpClient {
         }
     }
 
-    /// The JSON of a response, without the envelope that most routes use.
+    /// Sends a request and returns the JSON response, without the envelope that most routes use.
     ///
     /// # Errors
     /// As [`HttpClient::text`]; also if the envelope has an error code or the body is not JSON.
@@ -351,7 +348,7 @@ impl HttpClient {
         }
         let parsed = parse_error(status, &body, &self.login);
         Err(match parsed.text == explain::AUTHENTICATION_REQUIRED {
-            // The import and the bridge use two servers.
+            // Name the server in the message, because the import and the bridge use two.
             true => HttpError { text: format!("{}: {}", self.base, parsed.text), ..parsed },
             false => parsed,
         })
@@ -374,7 +371,7 @@ impl HttpClient {
             _ => HttpError { text: format!("login as {user} failed: {}", error.text), ..error },
         })?;
         let response: Value = serde_json::from_slice(&text).unwrap_or_default();
-        // 3.x has an envelope in some versions.
+        // Some Nacos 3.x versions wrap the token in a `data` envelope.
         let token = response["accessToken"].as_str().or(response["data"]["accessToken"].as_str());
         let token = token
             .ok_or_else(|| HttpError::no_response(format!("login as {user} returned no token")))?;
@@ -385,8 +382,8 @@ impl HttpClient {
         Ok(())
     }
 
-    /// Logs in again, in one thread at a time. If that fails, the request that follows reports the
-    /// rejected token.
+    /// Renews the token, at most once per `LOGIN_EVERY_MS` across all threads. If the login fails,
+    /// the next request reports the rejected token.
     fn log_in_again(&self) {
         let now = self.clock.elapsed_ms();
         let claim = |last| (now >= last + LOGIN_EVERY_MS).then_some(now);

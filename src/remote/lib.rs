@@ -34,7 +34,7 @@ use serde_json::json;
 use std::time::Duration;
 use variable::Environment;
 
-/// What the binary provides to the commands.
+/// Dependencies that the binary passes to the commands.
 pub struct Context<'a> {
     pub environment: &'a Environment,
     pub login: Login,
@@ -80,9 +80,6 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
 }
 
 /// Runs `nacre status --server` and returns its exit code.
-///
-/// # Errors
-/// No server responds, or the login fails.
 pub fn status(connection: &Connection, json: bool, context: &Context<'_>) -> Result<u8, Error> {
     status::run(&client(connection, Duration::ZERO, context)?, Output { json })
 }

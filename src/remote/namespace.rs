@@ -30,7 +30,7 @@ struct Namespace {
     name: String,
     #[serde(alias = "namespaceDesc")]
     description: Option<String>,
-    /// 0 if the user may not read every config.
+    /// The number of configs; 0 if the user may not read all of them.
     #[serde(alias = "configCount")]
     configs: usize,
 }
@@ -141,15 +141,15 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
     let pairs = [("namespaceId", &*session.namespace), ("pageNo", "1"), ("pageSize", "1")];
     let get = |path| {
         session.client.call(|http| match http.json(Method::Get, path, &pairs, &[]) {
-            // The function mode disables this module.
+            // 501 means that the server's function mode has disabled this module.
             Err(error) if error.status == 501 => Ok(Value::Null),
             result => result,
         })
     };
-    // The list of configs fails without the permission to read them, where the count would be 0.
+    // List the configs too: without read permission the listing fails, whereas the count is just 0.
     let listed = get("/v3/console/cs/history/configs")?;
     let listed = listed.as_array().map_or(&[][..], Vec::as_slice);
-    // Without access to the registry's storage, its records count as configs.
+    // If the AI registry's storage is inaccessible, its records are counted as configs.
     let in_group = |group| {
         let pairs = [&pairs[..], &[("groupName", group)]].concat();
         let page = session.client.call(|http| http.json(Method::Get, AI_STORAGE, &pairs, &[]));
@@ -201,14 +201,14 @@ fn explain_display_name(session: &Session) -> Option<String> {
     })
 }
 
-/// The message for a namespace ID that does not exist.
 pub fn unknown_message(session: &Session) -> String {
     let remedy = explain_display_name(session);
     let remedy = remedy.as_deref().unwrap_or("`nacre namespace list` shows the IDs");
     format!("namespace {} does not exist; {remedy}", session.namespace)
 }
 
-/// Only warns, because clients may use an ID that was never created.
+/// Warns about an unknown namespace. This is no error, because clients may use an ID that was never
+/// created.
 pub fn warn_if_unknown(session: &Session) {
     if matches!(session.has_namespace(), Ok(false)) {
         note(&format!("warning: {}", unknown_message(session)));

@@ -41,12 +41,12 @@ pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {}", escape::line(text));
 }
 
-/// A [`note`] with several lines, which the caller has escaped.
+/// Like [`note`], for several lines. The caller must have escaped them.
 pub fn note_lines(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {text}");
 }
 
-/// A content for display, with a line feed after each line.
+/// Terminates every line of `content` with a line feed, for display.
 pub fn lines(content: &str) -> String {
     content.lines().flat_map(|line| [line, "\n"]).collect()
 }
@@ -59,7 +59,7 @@ pub fn cell(value: &Value) -> String {
     }
 }
 
-/// A number and a noun whose plural ends in `s`.
+/// Formats a count with its noun, such as "1 config" or "2 configs".
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
@@ -69,7 +69,7 @@ pub fn time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
 }
 
-/// Aligned columns. Each row stays on one line, whatever its cells contain.
+/// Formats a table with aligned columns. Cells are escaped, so each row stays on one line.
 pub fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let escaped = |cell: String| match cell.is_empty() {
         true => "-".to_owned(),

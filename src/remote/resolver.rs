@@ -42,10 +42,7 @@ impl PinnedResolver {
         self.addresses.store(Arc::new(addresses));
     }
 
-    /// Pins the addresses that the name has now.
-    ///
-    /// # Errors
-    /// The lookup fails; the previous addresses stay.
+    /// Resolves the name again and pins the result. On failure the previous addresses are kept.
     pub fn refresh(&self) -> io::Result<()> {
         self.pin(self.authority.to_socket_addrs()?.collect());
         Ok(())
@@ -64,7 +61,7 @@ impl Resolver for PinnedResolver {
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, Error> {
         if authority(uri).as_ref() != Some(&self.authority) {
-            // A proxy.
+            // Any other host is a proxy, which is resolved normally.
             return DefaultResolver::default().resolve(uri, config, timeout);
         }
         let mut resolved = self.empty();

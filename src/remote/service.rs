@@ -43,7 +43,7 @@ impl Instance {
     }
 }
 
-/// The parameters that name a service.
+/// Returns the query parameters that identify a service.
 pub fn pairs<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
     [
         ("namespaceId", &session.namespace),
@@ -66,7 +66,7 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
     if all.is_empty() {
         namespace::warn_if_unknown(session);
     }
-    // The server also matches a part of the group.
+    // The server matches the group as a substring, so filter for the exact name.
     all.retain(|service| group.is_none_or(|group| group == service.group));
     session.output.print(&json!(all), || {
         let row =

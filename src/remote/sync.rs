@@ -59,8 +59,9 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
         }
     };
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
-    // Later pulls record nothing on the server: until their files are committed, a baseline would
-    // let another checkout revert or prune what they fetched. Groups outside `--group` count too.
+    // Only the first pull records baselines on the server. After a later pull, until its files are
+    // committed, a baseline would let another checkout revert or prune them. `is_first` also
+    // considers the groups outside `--group`.
     let is_first = !workspace.sources.contains(&workspace.source)
         && directory.scan(None).is_ok_and(|files| files.is_empty());
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
@@ -150,7 +151,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         let result = upload::write_changes(session, &mut workspace, apply, &mut report);
         return report.finish(result, &[]);
     }
-    // Fails before the first publish if the directory is read-only.
+    // Save the state now, so that a read-only directory fails before the first publish.
     workspace.save()?;
     let expected = if mode.wait { expected(session, &workspace.items)? } else { Vec::new() };
     let result = upload::write_changes(session, &mut workspace, apply, &mut report)
@@ -168,7 +169,8 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     report.finish(result.and(delivery::result(&pending)), &pending)
 }
 
-/// What `--wait` waits for. Includes unchanged configs, which an earlier run may have published.
+/// Returns the versions that `--wait` waits for. Includes unchanged configs, because an earlier run
+/// may have published them.
 fn expected(session: &Session, items: &[Item]) -> Result<Vec<Expected>, Error> {
     let mut expected = Vec::new();
     for item in items.iter().filter(|item| item.content.is_some() || item.action.is_write()) {
@@ -182,7 +184,7 @@ fn expected(session: &Session, items: &[Item]) -> Result<Vec<Expected>, Error> {
     Ok(expected)
 }
 
-/// The commands that resolve the conflicts of an apply.
+/// Returns a hint with the commands that resolve the conflicts of an apply.
 fn remedy(session: &Session, options: &Diff, workspace: &Workspace) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
     let quote = |word: &str| match word.chars().all(is_plain) {
@@ -260,7 +262,7 @@ fn prepare(
     let path = &options.scope.directory;
     let decide = |versions: &Versions| match mode {
         Mode::Apply { force } => plan::apply(versions, options.prune, force),
-        // What `apply` does after this diff.
+        // Plan as `apply` would once this diff has been recorded.
         Mode::Diff => plan::apply(&versions.diffed(), options.prune, false),
     };
     let mut workspace = Workspace::load(session, &options.scope, Some(existing(path)?), decide)?;
@@ -300,7 +302,8 @@ fn prepare(
     Ok(workspace)
 }
 
-/// Protects a namespace from a wrong or incomplete directory, also with `--force`.
+/// Limits the deletions of `--prune`, even with `--force`, to protect a namespace from a wrong or
+/// incomplete directory.
 fn check_deletions(items: &[Item], max_deletions: Option<usize>) -> Result<(), Error> {
     let managed = items.iter().filter(|item| item.versions.is_managed());
     let total = managed.filter(|item| item.versions.server.is_some()).count();
@@ -332,7 +335,7 @@ fn download(
 
 /// Reads the version of a config that the plan is based on.
 fn read_planned(session: &Session, item: &Item) -> Result<Option<api::Config>, Error> {
-    // The write of a new config is conditional on its absence.
+    // A new config needs no read, because its write is conditional on its absence.
     if item.versions.server.is_none() {
         return Ok(None);
     }

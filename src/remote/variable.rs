@@ -8,10 +8,9 @@ pub const PASSWORD: &str = "NACRE_PASSWORD";
 pub const TOKEN: &str = "NACRE_TOKEN";
 pub const NAMESPACE: &str = "NACRE_NAMESPACE";
 
-/// A server that inherits these does not report them as unknown settings.
+/// All variables above. A server that inherits them does not report them as unknown settings.
 pub const ALL: [&str; 7] = [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN, NAMESPACE];
 
-/// Names and values.
 pub type Environment = [(String, String)];
 
 /// The value of a variable, unless it is unset or empty.

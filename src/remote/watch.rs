@@ -13,7 +13,7 @@ use serde_json::json;
 use std::thread::sleep;
 use std::time::Duration;
 
-/// How long a server holds a poll, at most.
+/// Maximum time for which a server holds a long poll.
 pub const HOLD: Duration = Duration::from_secs(30);
 
 /// Pause after no server was available.
@@ -39,7 +39,8 @@ pub fn config(session: &Session, name: &ConfigName, count: Option<u64>) -> Resul
             let path = "/v1/cs/configs/listener";
             session.client.call(|http| http.text(Method::Post, path, &pairs, &headers))?;
         }
-        // The same variant as the poll compares with, which may be a gray release.
+        // The client route returns the variant that the poll compares against, which may be a gray
+        // release.
         session.client.find::<Version>("/v3/client/cs/config", &key.pairs(session))
     };
     run(count, next, |version| {
@@ -60,7 +61,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
     let mut revision = 0;
     let next = |previous: Option<&Vec<service::Instance>>| {
         if previous.is_some() {
-            // After an error, the next poll returns immediately.
+            // Reset the revision, so that the poll after an error returns immediately.
             let since = std::mem::take(&mut revision).to_string();
             let pairs = [&service::pairs(session, name)[..], &[("since", &*since)]].concat();
             revision = session.client.get::<Changes>("/v3/console/nacre/changes", &pairs)?.since;

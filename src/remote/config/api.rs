@@ -26,7 +26,7 @@ impl Key {
         self.data_id.starts_with("cipher-")
     }
 
-    /// The parameters that name this config.
+    /// Returns the query parameters that identify this config.
     pub fn pairs<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
         [("namespaceId", &session.namespace), ("groupName", &self.group), ("dataId", &self.data_id)]
     }
@@ -53,7 +53,7 @@ pub struct Metadata {
     pub config_type: String,
     #[serde(alias = "appName")]
     pub app: String,
-    // The second aliases are the names in a history entry.
+    // The `config_tags` and `c_*` aliases are the field names in a history entry.
     #[serde(alias = "configTags", alias = "config_tags")]
     pub tags: String,
     #[serde(alias = "desc", alias = "c_desc")]
@@ -135,8 +135,8 @@ pub fn read(session: &Session, key: &Key) -> Result<Option<Config>, Error> {
     config.map_err(|error| error.during(format_args!("failed to read {key}")))
 }
 
-/// The readable configs, sorted by name. One request, so that concurrent changes cannot shift a
-/// config between pages.
+/// Lists the readable configs, sorted by name. Uses a single request, because concurrent changes
+/// could shift a config between pages.
 pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Error> {
     let namespace = &*session.namespace;
     // The server uses the group only for authorization.
@@ -165,7 +165,7 @@ pub fn publish_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>
     ]
 }
 
-/// Publishes a content if the config still has the MD5 `replaces`, or does not exist.
+/// Publishes with compare-and-set: the config must still have the MD5 `replaces`, or not exist.
 pub fn publish(
     session: &Session,
     key: &Key,
@@ -194,7 +194,7 @@ pub fn publish(
 
 /// Warns if a comment was not stored: earlier releases ignore the parameter.
 fn verify_comment(session: &Session, key: &Key, comment: &str) {
-    /// Allows for concurrent publishes.
+    /// History entries to search, since other publishes may have followed this one.
     const ENTRIES: usize = 20;
     match history(session, key, ENTRIES) {
         Ok(entries) if entries.iter().any(|entry| entry.comment == comment) => {}
@@ -230,7 +230,7 @@ pub fn changed_concurrently(key: &Key) -> Error {
     Error::Conflict(format!("{key} has changed on the server while the command ran"))
 }
 
-/// The newest history entries first.
+/// Returns up to `limit` history entries, newest first.
 pub fn history(session: &Session, key: &Key, limit: usize) -> Result<Vec<HistoryEntry>, Error> {
     session.client.pages("/v3/console/cs/history/list", &key.pairs(session), limit)
 }

@@ -8,7 +8,8 @@ use nacre_shards::naming::check::{is_blank, is_longer};
 use nacre_shards::validate;
 use std::io::Read;
 
-/// Above the server's default limit of 10 Mi UTF-16 units, each at most three bytes.
+/// Maximum file size. It exceeds the server's default limit of 10 Mi UTF-16 units at three bytes
+/// each.
 const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Returns the syntax errors of a content (second argument) for a config type (first argument).
@@ -18,7 +19,7 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
 }
 
-/// Reads a content without any conversion.
+/// Reads UTF-8 content verbatim, up to `FILE_BYTES_MAX`.
 pub fn read(source: impl Read) -> Result<String, String> {
     let mut bytes = Vec::new();
     source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
@@ -36,7 +37,7 @@ pub fn read(source: impl Read) -> Result<String, String> {
     })
 }
 
-/// The type of a new config.
+/// Infers the type of a new config from the extension of its data ID.
 pub fn type_by_extension(data_id: &str) -> &'static str {
     let extension = data_id.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
     match extension.as_deref() {

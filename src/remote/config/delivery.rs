@@ -22,14 +22,16 @@ pub struct Expected {
     pub pollers: Pollers,
 }
 
-/// The long-polling clients before a change, if a node runs an earlier release. Such a node forgets
-/// a client when it responds, so the same number of polls must return.
+/// A snapshot of the long-polling clients before a change, needed if a node runs an earlier
+/// release. Such a node forgets a client once it has responded, so `--wait` waits until as many
+/// clients poll again.
 #[derive(Default)]
 pub struct Pollers {
-    /// The server does not report outdated long-polling clients.
+    /// The server does not report outdated long-polling clients, so this command counts them.
     is_counted_here: bool,
     count: u64,
-    /// Also includes gRPC listeners, which the route does not distinguish.
+    /// The clients' addresses. Includes gRPC listeners, because the route does not distinguish
+    /// them.
     addresses: Vec<String>,
     replaced_md5: String,
 }
@@ -40,7 +42,7 @@ struct Report {
     clients: usize,
     have_newest: usize,
     long_polls: u64,
-    /// At most 100; outdated listeners first.
+    /// Up to 100 listeners, outdated ones first.
     rows: Vec<Listener>,
     /// The nodes that did not respond.
     silent: Vec<String>,
@@ -52,10 +54,9 @@ struct Report {
 #[derive(Deserialize)]
 struct OutdatedPolls {
     count: usize,
-    /// At most 100.
     addresses: Vec<String>,
-    /// The clients that poll with the new content. They may have returned after `long_polls` was
-    /// counted. Zero if the config has not changed recently.
+    /// The number of clients polling with the new content, including those that reconnected after
+    /// `long_polls` was counted. Zero if the config has not changed recently.
     current: u64,
 }
 
@@ -76,7 +77,7 @@ struct NodeVersion {
 }
 
 impl Pollers {
-    /// Call this before the config with `replaced_md5` is changed.
+    /// Takes the snapshot. Call this before the config with `replaced_md5` is changed.
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
         let report = report(session, key)?;
         if report.versions.is_none() {
@@ -100,7 +101,7 @@ fn report(session: &Session, key: &Key) -> Result<Report, Error> {
     session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
 
-/// The MD5 that each listening address has.
+/// Returns the config's MD5 at each listener address.
 fn addresses(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -150,7 +151,8 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     lagging
 }
 
-/// What does not have the version yet, and the number of visible listeners.
+/// Returns the nodes and listeners that still lack the version, and the number of visible
+/// listeners.
 fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64), Error> {
     let Expected { key, md5, pollers } = expected;
     let report = report(session, key)?;
@@ -180,7 +182,8 @@ fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64),
     Ok((lagging, listeners))
 }
 
-/// Returns what is still pending after the timeout; nothing if all versions were delivered.
+/// Waits for all versions to be delivered. Returns the nodes and listeners still outdated at the
+/// timeout.
 pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) -> Vec<String> {
     let deadline = now() + Duration::from_secs(timeout_seconds);
     let mut waiting: Vec<_> =
@@ -217,7 +220,7 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
     lines
 }
 
-/// The result of a command whose wait returned `pending`.
+/// Fails with `Error::Undelivered` unless `pending` is empty.
 pub fn result(pending: &[String]) -> Result<(), Error> {
     let heading = "the change is stored, but --wait timed out for";
     if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(listing(heading, pending))) }

@@ -13,18 +13,18 @@ use std::collections::BTreeMap;
 const BATCH: &str = "/v3/console/cs/config/batch";
 const BASELINES: &str = "/v3/console/cs/config/baselines";
 
-/// Upper bound of what the server adds to an item: the namespace, the author and the current
-/// limits.
+/// Upper bound of the bytes that the server adds to an item: the namespace, the author and the
+/// current limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
-/// The content that a source last had in common with a config.
+/// The MD5 of a config when it was last in sync with a source.
 #[derive(Debug, Deserialize)]
 pub struct Baseline {
     #[serde(flatten)]
     pub key: Key,
     pub source: String,
     pub md5: String,
-    /// The source applied the config last.
+    /// True if `source` was the last to apply the config.
     pub owner: bool,
 }
 
@@ -32,11 +32,11 @@ pub struct Baseline {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Unsupported {
-    /// It applies batches.
+    /// The server uses an external database. It still applies batches.
     Database,
-    /// It checks batches, but cannot apply them.
+    /// The cluster version is too low: the server validates batches, but cannot apply them.
     ClusterVersion,
-    /// It has no batches.
+    /// The server is an earlier release without batches.
     #[serde(other)]
     Release,
 }
@@ -67,7 +67,7 @@ pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result
     Ok(all.unwrap_or(Baselines { unsupported: Some(Unsupported::Release), ..Baselines::default() }))
 }
 
-/// An item of a batch, as JSON.
+/// Encodes one item of a batch as JSON.
 pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str>)>) -> String {
     let mut json = json!({
         "action": action,
@@ -104,7 +104,7 @@ pub fn split(mut items: &[String]) -> Vec<&[String]> {
 #[derive(Clone, Copy)]
 pub enum Purpose<'a> {
     Check,
-    /// With the entry for the source's log, if any.
+    /// Applies the batch, and optionally appends an entry to the source's apply log.
     Write(Option<&'a Value>),
 }
 
@@ -126,7 +126,7 @@ pub fn send(
     }
 }
 
-/// Whether the server has the files' contents.
+/// Returns true if the config of every item equals its file.
 pub fn is_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
     api::list(session, group).is_ok_and(|all| {
         let all: BTreeMap<_, _> = all.into_iter().map(|config| (config.key, config.md5)).collect();
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_stay_within_both_limits() {
+    fn batches_stay_within_item_and_byte_limits() {
         let sizes = |items: &[String]| split(items).iter().map(|it| it.len()).collect::<Vec<_>>();
         assert_eq!(sizes(&vec![String::new(); BATCH_ITEMS_MAX + 1]), [BATCH_ITEMS_MAX, 1]);
         assert_eq!(sizes(&[5, 5, 5, 13, 1].map(|mib| "x".repeat(mib << 20))), [2, 1, 1, 1]);

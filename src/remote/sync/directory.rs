@@ -13,10 +13,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// The contents are held in memory, so that what was validated is what is published.
+/// Maximum total size of the files. They are held in memory, so that exactly the validated content
+/// is published.
 const TOTAL_BYTES_MAX: usize = 1 << 30;
 
-/// The file that is written and then renamed. Scans ignore it.
+/// The temporary file for atomic writes. Scans ignore it.
 const TEMPORARY: &str = ".nacre-tmp";
 
 pub struct Directory {
@@ -34,7 +35,7 @@ impl Directory {
         }
     }
 
-    /// Excludes other commands until the directory is closed.
+    /// Locks the directory against other commands until it is closed.
     pub fn lock(&self) -> Result<(), Error> {
         self.file.try_lock().map_err(|error| match error {
             std::fs::TryLockError::WouldBlock => {
@@ -97,7 +98,7 @@ impl Directory {
     pub fn write(&self, name: &str, content: &[u8]) -> Result<(), Error> {
         let old = self.open_file(name)?;
         let write = || -> io::Result<()> {
-            // An interrupted run may have left it behind.
+            // Remove any temporary file that an interrupted run has left.
             let _ = at::unlinkat(&self.file, TEMPORARY, AtFlags::empty());
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
             let mut file =

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_name_is_one_visible_path_component() {
+    fn encoded_name_is_a_single_non_hidden_path_component() {
         for name in ["a.b:c-d_E", ".", "..", ".git", "../a", "/a", "a\\b", "%2E", "a\0\n", "配置"]
         {
             let file_name = encode(name);
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_has_only_one_file_name() {
+    fn decode_rejects_non_canonical_file_names() {
         for file_name in ["%61", "%2e", "a%2Eb", "a b", "%", "%FF"] {
             assert_eq!(decode(file_name), None, "{file_name}");
         }

@@ -4,11 +4,11 @@ use super::revision::{Checkout, Revision};
 use serde::Deserialize;
 use std::cmp::Ordering;
 
-/// An entry of the source's log on the server.
+/// An entry in the apply log that the server keeps for each source.
 #[derive(Debug, Deserialize)]
 pub struct Applied {
     pub number: u64,
-    /// Empty: all groups.
+    /// The group that was applied; empty for all groups.
     pub group: String,
     pub digest: String,
     pub revision: String,
@@ -19,7 +19,7 @@ pub struct Applied {
 pub enum Outdated {
     OlderCommit,
     OtherBranch,
-    /// No commit distinguishes a revert from a rerun.
+    /// The files match an earlier apply, and no commit shows whether this is a revert or a rerun.
     RepeatedFiles,
 }
 
@@ -33,19 +33,20 @@ impl Outdated {
     }
 }
 
-/// The version of a directory.
+/// The version of a directory that is about to be applied.
 #[derive(Debug, Default)]
 pub struct Candidate {
-    /// Empty: all groups.
+    /// The selected group; empty for all groups.
     pub group: String,
-    /// Identifies the names and contents of the files.
+    /// A digest of the files' names and contents.
     pub digest: String,
     pub checkout: Checkout,
 }
 
 impl Candidate {
-    /// `log` has the applies that overlap the group, oldest first. `has_seen` returns whether this
-    /// working copy had the result of an apply, so that differences from it are deliberate edits.
+    /// Returns the reason why this version is outdated, if it is. `log` has the applies that
+    /// overlap the group, oldest first. `has_seen` returns true if this working copy had the result
+    /// of an apply, so that differences from it are deliberate edits.
     pub fn check(&self, log: &[Applied], has_seen: &dyn Fn(&Applied) -> bool) -> Option<Outdated> {
         let mut groups = Vec::new();
         for (index, last) in log.iter().enumerate().rev() {
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commits_decide_before_times_and_times_before_files() {
+    fn outdated_check_uses_ancestry_then_commit_time_then_digest() {
         let applied = |(group, digest, revision): (&str, &str, &str)| Applied {
             number: 0,
             group: group.into(),

@@ -4,9 +4,9 @@ use super::state::Record;
 use nacre_reconcile::Replica::{Local, Remote};
 use nacre_reconcile::{Baseline, ClusterId, Conflict, Decision, Observation, Version};
 
-/// Why a config that `--prune` would delete is kept.
+/// The reason for keeping a config that `--prune` would delete.
 pub const NO_FILE: &str = "has no file; --prune deletes the config";
-/// Why a config that this directory does not manage is kept.
+/// The reason for keeping a config that this directory does not manage.
 pub const UNMANAGED: &str = "not applied or pulled by this source";
 
 /// The MD5s of a config; `None` where it does not exist.
@@ -14,7 +14,7 @@ pub const UNMANAGED: &str = "not applied or pulled by this source";
 pub struct Versions {
     pub file: Option<String>,
     pub server: Option<String>,
-    /// From the state file of this working copy.
+    /// The versions recorded in this working copy's state file.
     pub record: Record,
     /// Whether the server keeps baselines.
     pub is_tracked: bool,
@@ -38,7 +38,7 @@ impl Versions {
         self.baseline.is_some() || self.record.base.is_some()
     }
 
-    /// The versions after `diff` has shown the server's.
+    /// Returns the versions as they will be once `diff` has recorded the server's version.
     pub fn diffed(&self) -> Self {
         let mut versions = self.clone();
         versions.record.diffed = Some(self.server.clone().unwrap_or_default());
@@ -74,9 +74,9 @@ pub enum Action {
     Create,
     Update,
     Delete,
-    /// The sides differ and stay so, for this reason.
+    /// The two sides differ and are left as they are, for the given reason.
     Keep(&'static str),
-    /// The change would overwrite another one, for this reason.
+    /// The write would overwrite another change, for the given reason.
     Conflict(&'static str),
 }
 
@@ -118,7 +118,8 @@ impl Action {
 
 /// Reconciles the config (local) with its file (remote). Neither side has revisions.
 fn decide(versions: &Versions, base: Option<&str>) -> Decision {
-    // Baselines are restored along with the configs, and state files are kept per cluster.
+    // A constant cluster ID suffices: baselines are restored along with the configs, and state
+    // files are kept per cluster.
     let cluster = ClusterId(0);
     let baseline = base.map(|md5| Baseline {
         cluster,
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_prune_deletes_and_only_what_the_source_applied_or_pulled() {
+    fn only_prune_deletes_and_only_managed_configs() {
         for it in all_versions() {
             assert_ne!(pull(&it, false, true), Action::Delete);
             assert_ne!(apply(&it, false, true), Action::Delete);

@@ -25,7 +25,7 @@ pub fn entry(item: &Item) -> Value {
     })
 }
 
-/// A conflict, for an error message.
+/// Describes a conflict for an error message.
 pub fn describe(item: &Item) -> String {
     let reason = item.action.reason().unwrap_or_default();
     match &item.versions.owner {
@@ -35,7 +35,7 @@ pub fn describe(item: &Item) -> String {
 }
 
 impl Report {
-    /// Fails with all conflicts, if there are any.
+    /// Starts a report. Fails with a list of all conflicts, if there are any.
     pub fn start(
         output: Output,
         items: &[Item],
@@ -49,7 +49,8 @@ impl Report {
         let lines: Vec<_> = conflicts.clone().map(describe).collect();
         if lines.is_empty() {
             let kept = items.iter().filter(|item| matches!(item.action, Action::Keep(_)));
-            // A shared namespace may have thousands, so only JSON lists them.
+            // A shared namespace may have thousands of unmanaged configs, so only the JSON output
+            // lists them.
             let (unmanaged, kept): (Vec<_>, Vec<_>) =
                 kept.partition(|item| item.action == Action::Keep(UNMANAGED) && !output.json);
             if !unmanaged.is_empty() {
@@ -63,7 +64,8 @@ impl Report {
         report.finish(Err(Error::Conflict(text)), &[]).map(|()| report)
     }
 
-    /// Text is printed immediately, so that an interrupted run shows what it has done.
+    /// Records an item. Text output is printed immediately, so that an interrupted run shows its
+    /// progress.
     pub fn add(&mut self, item: &Item) {
         self.changes.push(entry(item));
         if !self.output.json && self.error.is_none() {

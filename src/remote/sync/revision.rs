@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 /// Maximum number of commits searched for the one that was applied last.
 const ANCESTORS_MAX: usize = 100_000;
 
-/// What the server stores of a commit, as `ID TIME PARENT`. All parts are optional.
+/// A commit as the server stores it: `ID TIME PARENT`. All parts are optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Revision {
     pub id: String,
@@ -37,7 +37,7 @@ impl fmt::Display for Revision {
 #[derive(Debug, Default)]
 pub struct Checkout {
     pub revision: Revision,
-    /// The commits that are known to precede it.
+    /// The known ancestor commits of `revision`.
     pub ancestors: HashSet<String>,
     /// `ancestors` contains the whole history.
     pub is_complete: bool,

@@ -97,7 +97,8 @@ fn remote_url(config: &str) -> Option<&str> {
     first
 }
 
-/// A remote's URL without what differs between clones: protocol, credentials, port and suffix.
+/// Normalizes a remote's URL by removing the parts that differ between clones: protocol,
+/// credentials, port and suffix.
 fn repository(url: &str) -> String {
     let (authority, path) = match url.split_once("://") {
         Some((_, rest)) => rest.split_once('/').unwrap_or((rest, "")),
@@ -115,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clones_have_the_same_name_without_credentials() {
+    fn clone_urls_normalize_to_one_name_without_credentials() {
         for url in [
             "https://ci:secret@Git.example.com/team/app.git",
             "https://git.example.com/team/app/?token=secret",

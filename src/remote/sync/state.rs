@@ -14,26 +14,28 @@ const BYTES_MAX: u64 = 256 * 1024 * 1024;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct State {
     format: u32,
-    /// The source of the last command. Outside Git, it follows a directory that is moved.
+    /// The source name used by the last command. Outside Git, it keeps the name stable if the
+    /// directory is moved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// The digest of the files of the last apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<String>,
-    /// By `CLUSTER_ID/NAMESPACE`, then by the path of the file.
+    /// The records, keyed by `CLUSTER_ID/NAMESPACE` and then by file path.
     pub targets: BTreeMap<String, BTreeMap<String, Record>>,
 }
 
 /// The recorded versions of one config, as MD5s.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The content when the file and the config were last equal.
+    /// The MD5 when the file and the config were last equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base: Option<String>,
-    /// The server's content in a later diff; empty if the config did not exist.
+    /// The server's MD5 as seen by a diff since then; empty if the config did not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diffed: Option<String>,
-    /// A later pull wrote or deleted the file, so other checkouts may not have that version yet.
+    /// A pull other than the first wrote or deleted the file, so other checkouts may not have that
+    /// version yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pulled: bool,
 }
@@ -84,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn format_1_is_readable() {
+    fn state_file_of_format_1_round_trips() {
         let fixture = include_str!("state-1.json");
         let state = State::parse(fixture.as_bytes()).unwrap();
         let expected: Vec<_> =

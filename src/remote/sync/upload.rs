@@ -23,7 +23,8 @@ pub fn write_changes(
     let mut entry = workspace.log_entry();
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    // In several batches, a renamed config exists under its new name before the old one is deleted.
+    // Deletions go last, so that across several batches a renamed config is created before its old
+    // name is deleted.
     items.sort_by_key(|item| item.action == Action::Delete);
     let encoded = encode(session, &mut items, comment)?;
     let batches = batch::split(&encoded);
@@ -64,7 +65,8 @@ pub fn write_changes(
     Ok(())
 }
 
-/// Reads the configs that are replaced, because a publish also replaces their metadata.
+/// Encodes the batch items. Reads the current configs to keep their metadata, which a publish would
+/// replace.
 fn encode(
     session: &Session,
     items: &mut [&mut Item],
@@ -103,15 +105,15 @@ fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<Unsuppo
 }
 
 fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
-    // It is the only check before a deletion, which has no compare-and-set.
+    // This read is the only check before a deletion, which has no compare-and-set.
     let current = read_planned(session, item)?;
     let Some(content) = &item.content else { return api::delete(session, &item.key) };
     let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
 
-/// Without a write, the plan may be based on an isolated node's state instead of the quorum's, so
-/// the unchanged configs are compared through the log.
+/// Verifies the unchanged configs through the Raft log if the apply wrote nothing. Otherwise the
+/// plan could rest on the stale state of an isolated node.
 pub fn confirm(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Workspace { items, unsupported, .. } = workspace;
     if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
@@ -131,7 +133,8 @@ pub fn confirm(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     Ok(())
 }
 
-/// Adds an apply without writes to the source's log, with the first config that the user may write.
+/// Adds an apply that wrote nothing to the source's log. The entry is sent with the first config
+/// that the user may write.
 pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Some(entry) = workspace.log_entry() else { return Ok(()) };
     // Other checkouts do not have pulled files yet.
@@ -153,8 +156,8 @@ pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Err
 /// Records the configs that already equal their files, and claims those without an owner, or all
 /// with `force`. Also removes the baselines of configs that are gone from both sides.
 ///
-/// Pulled versions are left to a checkout that has received them through the repository. Until
-/// then, the old baseline protects them from checkouts that have the old files.
+/// Pulled versions are recorded only by a checkout that has received them through the repository.
+/// Until then, the old baseline protects them from checkouts with the old files.
 pub fn record_unchanged(session: &Session, workspace: &Workspace, force: bool) {
     let unchanged = workspace.items.iter().filter(|item| item.action == Action::Unchanged);
     let (pulled, unchanged): (Vec<_>, Vec<_>) =
@@ -191,7 +194,8 @@ pub fn record(session: &Session, workspace: &Workspace, items: &[(&Item, bool)])
             batch::encode(item, if *claims { "claim" } else { "keep" }, None)
         };
         for encoded in batch::split(&group.iter().map(encode).collect::<Vec<_>>()) {
-            // A server that is unavailable would let every further request time out.
+            // Stop sending once the server is unavailable, because every further request would time
+            // out.
             let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
                 && batch::send(session, &workspace.source, encoded, Purpose::Write(None))
                     .map_err(|error| first_error.get_or_insert(error))

@@ -1,4 +1,4 @@
-//! A directory, its recorded state and the server's configs, side by side.
+//! Joins a directory's files, its recorded state and the server's configs.
 
 use super::batch::{self, Baseline, Baselines, Unsupported};
 use super::directory::Directory;
@@ -22,7 +22,7 @@ pub struct Item {
     pub key: Key,
     pub versions: Versions,
     pub content: Option<String>,
-    /// The type on the server.
+    /// The config's type on the server.
     pub config_type: Option<String>,
     pub action: Action,
 }
@@ -40,15 +40,15 @@ impl Item {
 }
 
 pub struct Workspace {
-    /// `None` if it does not exist.
+    /// `None` if the directory does not exist.
     pub directory: Option<Directory>,
     /// Sorted by name.
     pub items: Vec<Item>,
-    /// Empty if it is not specified and the directory does not exist.
+    /// The source name; empty if there is no `--source` and the directory does not exist.
     pub source: String,
     /// The sources that have a baseline in any group.
     pub sources: BTreeSet<String>,
-    /// Why the server keeps no baselines.
+    /// Set if the server keeps no baselines, with the reason.
     pub unsupported: Option<Unsupported>,
     /// Set by [`Workspace::check_order`].
     pub outdated: Option<Outdated>,
@@ -56,7 +56,7 @@ pub struct Workspace {
     /// The source's log on the server, oldest first.
     applies: Vec<Applied>,
     state: State,
-    /// The cluster and the namespace.
+    /// The key into the state file: `CLUSTER_ID/NAMESPACE`.
     target: String,
     /// The records of the groups that are not selected.
     other_records: BTreeMap<String, Record>,
@@ -85,7 +85,8 @@ impl Workspace {
             (None, Some(_)) => default_source(scope, &state)?,
             (None, None) => String::new(),
         };
-        // Read after the configs, so that the log has every apply that they reflect.
+        // Read the baselines after the configs, so that the log includes every apply that the
+        // configs reflect.
         let Baselines { unsupported, items: mut baselines, applies } =
             batch::baselines(session, group, &source)?;
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
@@ -211,7 +212,7 @@ fn cluster_id(session: &Session) -> Result<String, Error> {
     })
 }
 
-/// Pairs the files with the server's configs, without those that are not synchronized.
+/// Pairs the files with the server's configs. Skips encrypted configs and those of the AI registry.
 fn pair_with_server(
     session: &Session,
     group: Option<&str>,
