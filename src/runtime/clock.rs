@@ -8,18 +8,18 @@ use nacre_types::Now;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// A longer gap between two turns is a stall of this process. All deadlines move by the gap,
-/// because input that would have met them was not read in the meantime.
+/// A longer gap between two turns counts as a stall of this process. All deadlines are extended by
+/// the gap, because no input was read during it.
 pub const STALL_MS: u64 = 1_000;
 
-/// When the process started, and the current time; the same for all cores.
+/// The process-wide time source: the start time and the current Unix time.
 #[derive(Debug, Clone, Copy)]
 pub struct Epoch {
     start: Instant,
     time: &'static Time,
 }
 
-/// Leaked, so that it lives as long as the process and reading it needs no reference count.
+/// The shared state of an [`Epoch`]. It is leaked, so that reading it needs no reference count.
 #[derive(Debug)]
 struct Time {
     unix_time: UnixTime,
@@ -107,14 +107,15 @@ impl ClockSync {
         Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
     }
 
-    /// Adopts the system clock. Calls `before` first, with the new time.
+    /// Resynchronizes with the system clock. First calls `before` with the new time.
     pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
         let step = self.follower.follow(elapsed_ms, wall_ms);
         if let ClockStep::Back(step_ms) = step {
-            // Revisions may have been derived from the later time, until this moment.
+            // Revisions so far may be derived from the time before the step, so record that time as
+            // a floor.
             self.epoch.record_revision(self.epoch.unix_ms() + step_ms);
         }
         step
@@ -167,7 +168,6 @@ impl Clock {
         self.epoch
     }
 
-    /// Reads the clock for a turn.
     pub fn tick(&mut self) -> Tick {
         let elapsed_ms = self.elapsed_ms();
         self.advance(elapsed_ms)

@@ -62,8 +62,8 @@ impl Kind {
 #[derive(Debug, Clone)]
 pub struct Config {
     pub kind: Kind,
-    /// Connections that this core should be able to hold. Rings are added as they fill up, each
-    /// with as many slots as the open-files limit allows.
+    /// Maximum connections of this core. Rings are added as they fill up, each with as many slots
+    /// as the open-files limit allows.
     pub connections_max: u32,
     /// Slots of a ring, for tests; `None` takes the largest that the limits allow.
     pub ring_slots: Option<u32>,
@@ -71,7 +71,7 @@ pub struct Config {
     pub receive_buffers: u16,
     /// Size of each receive buffer.
     pub receive_buffer_bytes: u32,
-    /// Unsent bytes for one client above which it is disconnected.
+    /// A client with more unsent bytes than this is disconnected.
     pub backlog_bytes_max: usize,
 }
 
@@ -141,7 +141,7 @@ impl Engine {
         }))
     }
 
-    /// Binds ports and opens them at once: [`Self::bind`] and [`Self::open_ports`].
+    /// Calls [`Self::bind`] and then [`Self::open_ports`].
     pub fn listen(&mut self, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>, EngineError> {
         let bound = self.bind(addresses)?;
         self.open_ports()?;
@@ -193,23 +193,22 @@ impl Engine {
         either!(self, engine => &mut engine.sends)
     }
 
-    /// Open connections.
     pub fn connections(&mut self) -> u64 {
         let counters = self.sends().counters();
         counters.accepted - counters.closed
     }
 
-    /// From now on a sleep also ends when this descriptor is readable, and the next turn reports it
-    /// ([`Progress::tasks`]).
+    /// Makes [`Self::wait`] also return when `descriptor` is readable. The next turn reports that
+    /// in [`Progress::tasks`].
     ///
     /// # Errors
-    /// The user's limit of watched descriptors is reached.
+    /// The per-user limit of epoll watches is reached.
     pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
         either!(self, engine => engine.watch_tasks(descriptor))
     }
 
-    /// Submits what is queued and blocks until an event or until `timeout` has passed. Returns at
-    /// once if a turn would find something to do.
+    /// Submits queued operations and blocks until an event or `timeout`. Returns immediately if
+    /// work is pending.
     ///
     /// A core that receives messages from other cores must first mark itself as asleep and then
     /// check its queue, before it calls this. Otherwise a wake-up is lost.

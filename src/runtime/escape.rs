@@ -45,12 +45,12 @@ mod tests {
     const HOSTILE: &str = "é\n\r\u{1b}[2J\u{9b}\u{7f}\u{2028}\u{202e}";
 
     #[test]
-    fn a_line_has_no_control_characters() {
+    fn line_escapes_control_characters() {
         assert_eq!(line(HOSTILE), r"é\n\r\u{1b}[2J\u{9b}\u{7f}\u{2028}\u{202e}");
     }
 
     #[test]
-    fn json_output_keeps_its_value() {
+    fn escaped_json_output_parses_to_the_same_value() {
         let json = format!("{:#}\n", serde_json::json!({ "name": HOSTILE }));
         let escaped = output(&json);
         assert!(!escaped.contains(|character| is_unsafe(character) && character != '\n'));

@@ -64,7 +64,7 @@ struct LocalExecutor {
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds: Cell<u32>,
-    /// When sliced work must yield; `None` until any runs in this round.
+    /// The deadline of this round's time slice; `None` until sliced work has run in this round.
     slice_end: Cell<Option<Instant>>,
 }
 
@@ -139,8 +139,8 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
 }
 
 impl LocalExecutor {
-    /// Between two rounds: blocks if no task is ready; otherwise polls the descriptors now and
-    /// then.
+    /// Runs between two rounds. Blocks if no task is ready; otherwise polls the descriptors every
+    /// `ROUNDS_PER_POLL` rounds.
     fn park(&self) {
         #[cfg(any(test, feature = "simulation"))]
         if simulated::is_on() {
@@ -194,8 +194,7 @@ pub async fn yield_now() {
     futures_lite::future::yield_now().await;
 }
 
-/// True if a task of this thread is ready, other than the calling one, or the future given to
-/// [`run`].
+/// Returns true if another task of this thread, or the future given to [`run`], is ready.
 pub fn has_ready() -> bool {
     CURRENT.with_borrow(|local| local.as_ref().is_some_and(|local| local.has_ready()))
 }
@@ -205,7 +204,7 @@ pub fn next_timer() -> Option<Duration> {
     CURRENT.with_borrow(|local| local.as_ref().and_then(|local| local.timers.next_timeout()))
 }
 
-/// A descriptor that is readable while [`poll_events`] has something to do.
+/// Returns a descriptor that is readable while [`poll_events`] has events to handle.
 pub fn descriptor() -> io::Result<OwnedFd> {
     current().descriptors.descriptor()
 }

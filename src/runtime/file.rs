@@ -11,13 +11,13 @@ pub const FILE_MODE: u32 = 0o600;
 /// The mode of every directory with state.
 pub const DIRECTORY_MODE: u32 = 0o700;
 
-/// Replaces a file atomically and durably. It has [`FILE_MODE`] from its first byte on.
+/// Replaces a file atomically and durably. The new file is created with [`FILE_MODE`].
 ///
 /// # Errors
 /// Disk errors. The file then has its old or its new content.
 pub fn write_atomic(path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
-    // A crash may have left one behind.
+    // Remove any temporary file that a crash has left.
     let _ = fs::remove_file(&temporary);
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(FILE_MODE).open(&temporary)?;

@@ -32,7 +32,8 @@ static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// Bytes that this thread has not added to [`ALLOCATED`], and its step.
+    /// The bytes that this thread has not yet added to [`ALLOCATED`], and the threshold at which it
+    /// does.
     static UNREPORTED: Cell<(isize, usize)> = const { Cell::new((0, 0)) };
 }
 
@@ -83,7 +84,8 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 }
 
-/// Makes this thread report in steps. Only for threads that run as long as the process.
+/// Makes this thread update the shared count in batches. Only for threads that live as long as the
+/// process.
 pub fn report_in_steps() {
     UNREPORTED.set((0, CORE_STEP_BYTES));
 }
@@ -98,7 +100,7 @@ pub fn set_limit(bytes: u64) {
     LIMIT.store(bytes, Relaxed);
 }
 
-/// Whether this many further bytes fit below the limit. Counts a rejection otherwise.
+/// Returns true if `bytes` more fit below the limit. Otherwise counts a rejection.
 pub fn admit(bytes: usize) -> bool {
     record_admission(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
 }
@@ -107,7 +109,8 @@ pub fn limit() -> u64 {
     LIMIT.load(Relaxed)
 }
 
-/// Counts as allocated until it is dropped, so that two threads cannot reserve the same memory.
+/// Reserved bytes. They count as allocated until this is dropped, so that two threads cannot
+/// reserve the same memory.
 #[derive(Debug)]
 pub struct Reservation(isize);
 
@@ -128,25 +131,25 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     Some(Reservation(bytes as isize)).filter(|_| admit(0))
 }
 
-/// Whether a core that buffers `buffered` bytes of requests may continue to receive one that has
-/// `request` bytes so far.
+/// Returns true if a core may keep receiving a request. `buffered` is the size of all its buffered
+/// requests, and `request` the size of this one so far.
 pub fn admit_request(buffered: usize, request: usize) -> bool {
     buffered <= UNCHECKED_BYTES || admit(request * REQUEST_COPIES)
 }
 
-/// Whether a connection may keep this many bytes that its peer has not read. The alternative is to
-/// close it, so the threshold is higher than for anything else.
+/// Returns true if a connection may keep a send backlog of `bytes`. A rejection closes the
+/// connection, so the threshold is 1/16 above the limit.
 pub fn admit_backlog(bytes: usize) -> bool {
     let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
     bytes <= UNCHECKED_BYTES || record_admission(allocated() <= limit())
 }
 
-/// Buffers and connections that were rejected.
+/// Returns the number of rejected buffers and connections.
 pub fn rejections() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
-/// Counts a rejection unless `is_admitted`, and returns it.
+/// Increments the rejection counter if `is_admitted` is false. Returns `is_admitted`.
 pub fn record_admission(is_admitted: bool) -> bool {
     if !is_admitted {
         REJECTIONS.fetch_add(1, Relaxed);

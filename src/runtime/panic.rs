@@ -11,7 +11,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::Poll;
 
-/// Names a component whose next operation panics, once. For tests of release builds.
+/// The environment variable that names a component whose next operation panics, once. Used to test
+/// release builds.
 const FAILPOINT_VARIABLE: &str = "NACRE_FAILPOINT_PANIC";
 
 static RECOVERED: AtomicU64 = AtomicU64::new(0);
@@ -46,7 +47,7 @@ pub fn abort_unless_isolated() {
     }));
 }
 
-/// Panics that failed an operation instead of the process.
+/// Returns the number of panics caught in isolated operations.
 pub fn recovered() -> u64 {
     RECOVERED.load(Relaxed)
 }

@@ -1,4 +1,5 @@
-//! The capacity of one direction between two cores. Its messages are in the receiver's queue.
+//! Capacity accounting for one channel between two cores. The messages themselves are in the
+//! receiver's queue.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -7,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct SendWindow {
     sent: u32,
-    /// The receiver's count when it was last read. Reading it costs a cache miss.
+    /// A cached copy of the receiver's count, because reading the atomic costs a cache miss.
     received: u32,
 }
 
@@ -18,7 +19,7 @@ impl SendWindow {
         self.sent.wrapping_sub(self.received) as usize
     }
 
-    /// Counts a message, unless `capacity` are queued.
+    /// Reserves capacity for one message. Returns false if `capacity` messages are already queued.
     pub fn reserve(&mut self, capacity: usize, received: &AtomicU32) -> bool {
         let fits = (self.sent.wrapping_sub(self.received) as usize) < capacity
             || self.queued(received) < capacity;

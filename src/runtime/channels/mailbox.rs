@@ -7,7 +7,6 @@ use nacre_types::Core;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-/// The capacity of each channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChannelSizes {
     pub requests_max: usize,
@@ -27,12 +26,11 @@ pub enum MeshMessage<A, T> {
 struct Inbox<A, T> {
     /// The messages of all senders. Bounded by their channels, and allocated as they arrive.
     queue: SegQueue<(Core, MeshMessage<A, T>)>,
-    /// By sender.
+    /// Counts of consumed messages, indexed by sending core.
     received: Box<[ReceivedCounts]>,
     core_waker: Arc<CoreWaker>,
 }
 
-/// How many messages of one sender were consumed from an inbox.
 #[derive(Default)]
 struct ReceivedCounts {
     requests: AtomicU32,
@@ -54,9 +52,9 @@ struct Peer {
 pub struct Port<A, T> {
     core: Core,
     sizes: ChannelSizes,
-    /// By core.
+    /// The inboxes of all cores, indexed by core.
     inboxes: Arc<[Inbox<A, T>]>,
-    /// By core. This core's entry is unused, because it calls its own shard directly.
+    /// Indexed by core. This core's entry is unused, because a core calls its own shard directly.
     peers: Vec<Peer>,
     /// Cores that were sent messages since they were last woken.
     written: Vec<Core>,
@@ -159,7 +157,8 @@ impl<A, T> Port<A, T> {
         while count < budget
             && let Some((from, message)) = inbox.queue.pop()
         {
-            // Before the message is handled, because its effects may make the sender send another.
+            // Release the capacity before handling the message, because its effects may make the
+            // sender send another.
             let received = &inbox.received[usize::from(from.0)];
             capacity::release(match message {
                 MeshMessage::CoreRequest(_) => &received.requests,
@@ -189,7 +188,7 @@ impl<A, T> Port<A, T> {
         &self.inboxes[usize::from(self.core.0)]
     }
 
-    /// Both ends' counts of the channels to a core.
+    /// Returns the sender's and the receiver's counters of the channels to `to`.
     fn peer(&mut self, to: Core) -> (&mut Peer, &ReceivedCounts) {
         assert_ne!(to, self.core, "a core does not write to itself");
         let to = usize::from(to.0);

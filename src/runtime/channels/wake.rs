@@ -31,15 +31,15 @@ impl CoreWaker {
         self.asleep.store(false, Ordering::Relaxed);
     }
 
-    /// Reads the eventfd, for callers that wait until it is readable. Returns true if it had been
-    /// written.
+    /// Resets the eventfd, for callers that use level-triggered polling. Returns true if it had
+    /// been written.
     pub fn clear(&self) -> bool {
         (&self.fd).read(&mut [0; 8]).is_ok()
     }
 
-    /// Lets a task wait for other threads. `is_idle` checks for their messages after the sleep flag
-    /// is set; `woken` completes when the eventfd is readable. Returns false if that fails because
-    /// the executor is shutting down.
+    /// Suspends a task until another thread wakes it. `is_idle` checks for messages after the sleep
+    /// flag is set; `woken` completes when the eventfd is readable. Returns false if `woken` fails
+    /// because the executor is shutting down.
     pub async fn park<E>(
         &self,
         is_idle: impl FnOnce() -> bool,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Shared by all cores. During this period a missing instance may just not have re-registered yet,
-/// so its removal is not announced.
+/// The re-registration period, shared by all cores. While it lasts, a missing instance may not have
+/// re-registered yet, so its removal is not announced.
 #[derive(Debug, Clone)]
 pub struct RedoWindow {
     epoch: Epoch,

@@ -1,10 +1,10 @@
 //! Unix time for tokens, clients and records. It follows the system clock in both directions, so
-//! correcting a wrong clock corrects the node. Whatever must not decrease keeps a floor of its own.
+//! correcting a wrong clock corrects the node. Values that must not decrease need their own floor.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A larger forward step is unconfirmed at first: a day, which is more than a wrong time zone
-/// causes.
+/// A forward clock step larger than this is unconfirmed at first. One day exceeds any time zone
+/// error.
 pub const CLOCK_JUMP_MS: u64 = 86_400_000;
 
 /// How long a large forward step stays unconfirmed, and a backward step is reported.
@@ -17,10 +17,10 @@ const SLACK_MS: u64 = 50;
 /// The current Unix time: read by all cores, written by one [`ClockFollower`].
 #[derive(Debug)]
 pub struct UnixTime {
-    /// What the system clock would have shown at the start of the process, by its current setting.
+    /// The process start time in Unix ms, according to the current setting of the system clock.
     start_ms: AtomicU64,
     behind_ms: AtomicU64,
-    /// Until when a large jump forwards is unconfirmed, in ms since the start.
+    /// The time until which a large forward jump is unconfirmed, in ms since the start.
     unconfirmed_until_ms: AtomicU64,
 }
 
@@ -41,8 +41,8 @@ impl UnixTime {
         self.start_ms.load(Ordering::Relaxed) + elapsed_ms
     }
 
-    /// How far the system clock is behind the latest time that the node has used. 0 from
-    /// [`CLOCK_JUMP_CONFIRM_MS`] after the step.
+    /// Returns how far the system clock is behind the latest time that the node has used. Resets to
+    /// 0 [`CLOCK_JUMP_CONFIRM_MS`] after the backward step.
     pub fn behind_ms(&self) -> u64 {
         self.behind_ms.load(Ordering::Relaxed)
     }
@@ -70,7 +70,7 @@ pub struct ClockFollower {
     unix_time: &'static UnixTime,
     /// The time before the last backward step; the first check treats a restart as such a step.
     latest_ms: u64,
-    /// When that step was noticed, in ms since the start.
+    /// When the last backward step was detected, in ms since the start.
     stepped_ms: Option<u64>,
 }
 
@@ -79,7 +79,8 @@ impl ClockFollower {
         Self { unix_time, latest_ms: unix_time.at(unix_time.behind_ms()), stepped_ms: None }
     }
 
-    /// Adopts `wall_ms`, what the system clock shows `elapsed_ms` after the start.
+    /// Updates the time from `wall_ms`, a reading of the system clock taken `elapsed_ms` after the
+    /// start.
     pub fn follow(&mut self, elapsed_ms: u64, wall_ms: u64) -> ClockStep {
         let unix_time = self.unix_time;
         let (mut expected_ms, start_ms) =

@@ -10,9 +10,9 @@ pub struct Counters {
     pub accept_errors: u64,
     /// Connections ended, each once; the sum over [`CloseCause`](crate::engine::CloseCause).
     pub closed: u64,
-    /// Of `closed`, those whose send backlog exceeded the limit.
+    /// Connections closed because their send backlog exceeded the limit. Included in `closed`.
     pub closed_backlog_full: u64,
-    /// Of `closed`, those reset by the peer.
+    /// Connections reset by the peer. Included in `closed`.
     pub closed_reset: u64,
     /// Graceful closes that timed out.
     pub linger_timeouts: u64,

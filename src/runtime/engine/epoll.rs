@@ -34,16 +34,15 @@ const SOCKET_EVENTS: EventFlags =
 
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
-/// Identifies the source of an event. Sockets have a generation, which is never 0; for other
-/// sources those bits are 0.
+/// Event data of sources other than sockets. A socket's event data has a non-zero generation in its
+/// upper 32 bits.
 mod source {
     pub const CORE_WAKER: u64 = 0;
     pub const TASKS: u64 = 1;
-    /// The first listener; the others follow.
+    /// The first listener. Listener `n` uses `LISTENER + n`.
     pub const LISTENER: u64 = 2;
 }
 
-/// The sockets of one core. Created and used on that core's thread only.
 pub(super) struct Engine {
     epoll: OwnedFd,
     pub sends: Sends,
@@ -57,10 +56,10 @@ pub(super) struct Engine {
     /// Events that were fetched and not handled yet.
     events: VecDeque<epoll::Event>,
     fetched: Vec<epoll::Event>,
-    /// Sockets with more to receive than a turn reads. Edge-triggered, the kernel does not report
-    /// them again.
+    /// Sockets that still had input when their read budget ran out. Edge-triggered epoll does not
+    /// report them again.
     unread: Vec<Socket>,
-    /// Sends to report to the handler, and whether it waits for one of them.
+    /// Completed sends to report to the handler, each with the remaining backlog.
     sent: Vec<(Socket, usize)>,
     is_sent_awaited: bool,
     /// No connection is accepted before this time.
@@ -103,7 +102,7 @@ impl Engine {
             listener.open()?;
             let number = EventData::new_u64(source::LISTENER + number as u64);
             match epoll::add(&self.epoll, &listener.fd, number, EventFlags::IN) {
-                // Opened by an earlier call.
+                // `EXIST` means that an earlier call has registered the listener.
                 Ok(()) | Err(Errno::EXIST) => {}
                 Err(error) => {
                     let (address, what) = (listener.address, "wait for connections");

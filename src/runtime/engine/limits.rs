@@ -17,8 +17,8 @@ pub const RING_SLOTS_MAX: u32 = 65_536;
 /// Maximum rings of one engine: 64 rings of the smallest usual `nofile` (20,000) exceed a million.
 pub const RINGS_MAX: usize = 64;
 
-/// Free slots tolerated below the highest one in use before the kernel's search restarts at the
-/// lowest. A burst of clients that disconnect at once should not trigger it.
+/// Free slots tolerated below the highest used one before the kernel's slot search is restarted at
+/// the lowest. Large enough that a burst of disconnects does not trigger it.
 pub const SPARE_SLOTS_MAX: u32 = 512;
 
 /// Submission queue entries of a ring. If a turn needs more, it submits in between; nothing is
@@ -34,20 +34,19 @@ pub const COMPLETION_BATCH: usize = 64;
 /// Completions handled in one turn: a flood on the sockets must not starve other cores' messages.
 pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 
-/// Receive buffers of a ring, a power of two. They are returned within the batch that used them. If
-/// none is left, the kernel ends the receive with ENOBUFS and it is started again when its turn
-/// comes.
+/// Receive buffers per ring, a power of two. Buffers are returned within the batch that used them.
+/// If none is left, the receive fails with ENOBUFS and is queued to be re-armed.
 pub const RECEIVE_BUFFERS: u16 = 256;
 
 /// Capacity that a ring's queue of sockets without a buffer keeps after a burst (8 bytes each).
 pub const SPARE_UNBUFFERED: usize = 512;
 
-/// Bytes of one receive buffer. Small requests touch only the first lines of it; a 16 KiB HTTP/2
-/// frame takes four. 256 × 4 KiB is 1 MiB a ring, resident only once used.
+/// Size of one receive buffer. Small requests touch only its first cache lines; a 16 KiB HTTP/2
+/// frame takes four buffers. A ring has 1 MiB in total, resident only once used.
 pub const RECEIVE_BUFFER_BYTES: u32 = 4_096;
 
-/// Bytes that may wait to be read by one client before it is disconnected ([`BacklogFull`]).
-/// Above the largest message (10 MiB) and its framing.
+/// Maximum unsent bytes per client before it is disconnected ([`BacklogFull`]). Exceeds the largest
+/// message (10 MiB) with its framing.
 ///
 /// [`BacklogFull`]: crate::engine::CloseCause::BacklogFull
 pub const BACKLOG_BYTES_MAX: usize = 12 * 1_024 * 1_024;
@@ -85,6 +84,6 @@ const _: () = assert!(ACCEPTS_IN_FLIGHT <= REJECT_SLOTS as usize, "all may be tu
 const _: () = assert!(RING_SLOTS_MAX <= 1 << 20, "a completion's tag has 20 bits for the slot");
 const _: () = assert!((RINGS_MAX as u64) * (RING_SLOTS_MAX as u64) < u32::MAX as u64);
 
-/// Locked memory that the rings of one core need. Recent kernels count rings against the limit
-/// again, for all processes of a user together.
+/// Locked memory that the rings of one core need. Recent kernels count rings against
+/// `RLIMIT_MEMLOCK`, summed over all processes of a user.
 pub const MEMLOCK_BYTES_PER_CORE: u64 = 256 * 1024;

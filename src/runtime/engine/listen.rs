@@ -50,7 +50,8 @@ pub fn check_free(address: SocketAddr) -> Result<(), EngineError> {
     bind(&fd, address).map_err(failed("bind"))
 }
 
-/// A socket to listen with. IPv6 is IPv6 only, so that `0.0.0.0` and `::` can both be listened on.
+/// Creates a socket for listening. IPv6 sockets are IPv6-only, so that both `0.0.0.0` and `::` can
+/// be bound.
 pub fn socket(address: SocketAddr) -> io::Result<OwnedFd> {
     let family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let kind = libc::SOCK_STREAM | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
@@ -120,7 +121,7 @@ pub(super) fn empty_address() -> libc::sockaddr_storage {
     unsafe { std::mem::zeroed() }
 }
 
-/// The address that the kernel wrote. An unknown family (does not happen with TCP) becomes
+/// Converts a socket address from the kernel. An unknown family, impossible with TCP, becomes
 /// `[::]:0`.
 pub(super) fn decode(storage: &libc::sockaddr_storage) -> SocketAddr {
     match i32::from(storage.ss_family) {

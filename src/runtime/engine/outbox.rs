@@ -1,4 +1,4 @@
-//! Send buffers. Only a connection with something to send has any.
+//! Send buffers. A connection holds buffers only while it has data to send.
 //!
 //! What a turn writes to a connection is collected in `waiting`. When no send is pending it becomes
 //! `in_flight`, which belongs to the kernel until the completion. The memory of a `Vec` does not
@@ -9,11 +9,11 @@ use super::limits::{SEND_BUFFER_BYTES, SPARE_BUFFER_BYTES_MAX, SPARE_BYTES_MAX};
 /// The buffers of one connection.
 #[derive(Default)]
 pub(super) struct Outbox {
-    /// Being sent; must not change before the completion.
+    /// The bytes being sent. They must not change before the send completes.
     pub in_flight: Vec<u8>,
-    /// How many bytes of it were sent.
+    /// The number of bytes of `in_flight` already sent.
     pub sent: usize,
-    /// Written since the send started.
+    /// The bytes written since the current send started.
     pub waiting: Vec<u8>,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct Outboxes {
     outstanding: usize,
 }
 
-/// Up to this many entries the pool's own table is kept when all are free.
+/// Maximum size of the `boxes` table that is kept once all outboxes are free.
 const IDLE_OUTBOXES_MAX: usize = 1_024;
 
 impl Outboxes {
@@ -98,7 +98,7 @@ impl Outboxes {
         (!rest.is_empty()).then_some(rest)
     }
 
-    /// The kernel took `bytes`; returns the remaining backlog.
+    /// Records that the kernel has accepted `bytes`. Returns the remaining backlog.
     pub fn record_sent(&mut self, index: u32, bytes: usize) -> usize {
         let outbox = &mut self.boxes[index as usize];
         let bytes = bytes.min(outbox.in_flight.len() - outbox.sent);
@@ -139,7 +139,7 @@ impl Outboxes {
         }
     }
 
-    /// Memory the pool holds while nothing is queued, in bytes.
+    /// Returns the memory allocated by the pool, in bytes.
     #[cfg(test)]
     pub fn held_bytes(&self) -> usize {
         let spare: usize = self.spare.iter().map(Vec::capacity).sum();

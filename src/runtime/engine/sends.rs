@@ -173,8 +173,8 @@ impl Sends {
         }
     }
 
-    /// Reports ended connections to the handler. This happens before one of their slots can be
-    /// reused, because that takes a flush.
+    /// Reports ended connections to the handler. Their slots cannot have been reused yet, because
+    /// that requires a flush.
     pub(super) fn notify_closed(&mut self, handler: &mut impl Handler) {
         while !self.ended.is_empty() {
             let mut ended = std::mem::take(&mut self.ended);
@@ -218,7 +218,7 @@ pub(super) enum CloseMode {
 mod tests {
     use super::*;
 
-    /// Handlers check after each send whether more can be sent; usually there is nothing.
+    /// Handlers try to write after each completed send, and usually have nothing to write.
     #[test]
     fn empty_write_keeps_no_buffer() {
         let mut sends = Sends::new(1_000);

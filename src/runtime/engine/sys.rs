@@ -4,7 +4,7 @@ use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 
-/// `u64::MAX` when unlimited.
+/// Returns the soft limit of a resource; `u64::MAX` if it is unlimited.
 pub(super) fn soft_limit(resource: Resource) -> u64 {
     getrlimit(resource).current.unwrap_or(u64::MAX)
 }

@@ -8,13 +8,13 @@ use std::mem::size_of;
 /// A `Socket` may outlive its connection: calls with an old generation have no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Socket {
-    /// Ring × slots per ring + index in the ring: dense enough to index a table with.
+    /// The slot index across all rings (ring × slots per ring + index in the ring). Dense enough to
+    /// index a table.
     pub slot: u32,
-    /// Never 0.
+    /// Distinguishes the connections that reuse a slot. Never 0.
     pub generation: u32,
 }
 
-/// Why a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CloseCause {
     /// The peer finished sending; everything it sent before was delivered.
@@ -38,10 +38,10 @@ pub enum CloseCause {
 pub(super) enum State {
     #[default]
     Free,
-    /// The handler uses it.
+    /// In use by the handler.
     Open,
-    /// Ended for the handler. Queued bytes are still sent, then FIN, then the peer's FIN is
-    /// awaited.
+    /// Released by the handler. The engine sends the queued bytes and FIN, then awaits the peer's
+    /// FIN.
     Draining,
     /// Draining after the peer's FIN: closed as soon as the queued bytes are sent.
     DrainingLast,
@@ -55,7 +55,7 @@ pub(super) enum State {
     Closing,
 }
 
-/// No send buffer is attached.
+/// The value of `Entry::outbox` when no send buffer is attached.
 pub(super) const NO_OUTBOX: u32 = u32::MAX;
 
 /// The state of one connection.

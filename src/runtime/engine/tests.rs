@@ -1,7 +1,7 @@
 //! Tests of the engine with real sockets on loopback. They wait for conditions, never for a fixed
 //! time.
 
-/// Defines a test for each engine from each of these functions.
+/// Defines two tests, one per engine, for each listed function.
 macro_rules! on_both_engines {
     ($($name:ident),* $(,)?) => {
         mod on_io_uring {
@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 /// After this time a waiting test has failed.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What the handler has seen of one connection.
+/// The events that the handler has received for one connection.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionLog {
     pub peer: Option<SocketAddr>,
@@ -149,7 +149,7 @@ impl Harness {
         stream
     }
 
-    /// A client connection, and its socket in the engine.
+    /// Connects a client, and returns its stream and its socket in the engine.
     pub fn pair(&mut self) -> (TcpStream, Socket) {
         let stream = self.connect();
         let local = stream.local_addr().unwrap();

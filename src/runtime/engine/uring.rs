@@ -27,14 +27,13 @@ use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::AsFd;
 use wait::Watch;
 
-/// The sockets of one core. Created and used on that core's thread only.
 pub(super) struct Engine {
     /// Declared first, so that it is dropped before the buffers it may read from.
     rings: Vec<Ring>,
     pub sends: ManuallyDrop<Sends>,
     pub listeners: Vec<listen::Listener>,
     config: Config,
-    /// Other descriptors that end a sleep: see `wait`.
+    /// The other descriptors that can wake the core; see the `wait` module.
     watches: [Option<Watch>; 3],
     /// Slots of each ring.
     ring_slots: u32,
@@ -142,7 +141,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Turns what was requested since the last flush into io_uring requests.
+    /// Turns the operations queued since the last flush into io_uring requests.
     fn flush(&mut self) {
         self.sends.expire_lingering();
         self.send_listed();

@@ -15,7 +15,7 @@ const JOBS_MAX: usize = 64;
 /// Pause before the next attempt to queue a job.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A thread of one core, started on first use; it ends with the core.
+/// A helper thread of one core. It starts on first use and ends with the core.
 pub(super) struct Worker {
     name: &'static str,
     jobs: OnceCell<SyncSender<Runnable>>,
@@ -41,7 +41,7 @@ impl Worker {
 
 fn work(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
     if let Some(cpus) = cpus {
-        // Prefer other CPUs to the core's own. If this fails the thread still works.
+        // Undo the inherited pinning to the core's CPU. The thread still works if this fails.
         let _ = sched_setaffinity(None, &cpus);
     }
     for job in jobs {
@@ -54,7 +54,7 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     run_on(|local| &local.blocking, Box::new(work)).await
 }
 
-/// Runs work on the thread for tenants' jobs. Only `jobs`, which schedules them, calls this.
+/// Runs work on the thread for tenants' jobs. Only the scheduler in `jobs` calls this.
 pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     run_on(|local| &local.tenant_jobs, Box::new(work)).await
 }

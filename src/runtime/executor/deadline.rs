@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Long enough for the system resolver to fail over from two unreachable name servers.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Lookups in progress in this process. A lookup that has timed out still occupies its thread.
+/// Maximum concurrent lookups per process. A lookup that has timed out still occupies its thread.
 const LOOKUPS_MAX: usize = 128;
 
 static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_resolved() {
+    fn async_and_blocking_resolvers_find_localhost() {
         let resolved = crate::executor::run(resolve(("localhost", 80))).unwrap().unwrap();
         assert!(resolved[0].ip().is_loopback());
         assert!(resolve_blocking("localhost", 80).unwrap()[0].ip().is_loopback());

@@ -95,7 +95,7 @@ impl Drop for WatchGuard {
 /// copy is closed.
 ///
 /// # Errors
-/// The user's limit of watched descriptors is reached.
+/// The per-user limit of epoll watches is reached.
 pub fn watch(
     fd: impl AsFd,
     flags: EventFlags,
@@ -111,7 +111,6 @@ pub fn watch(
 
 /// A descriptor that tasks of this thread can wait for, one reader and one writer at a time.
 pub struct Pollable<T: AsFd> {
-    // Removed from epoll before it is closed, by the order of the fields.
     watched: Registered<T>,
     sides: Rc<Directions>,
 }
@@ -132,7 +131,8 @@ impl<T: AsFd> Drop for Registered<T> {
 #[derive(Default)]
 struct Readiness {
     waker: RefCell<Option<Waker>>,
-    /// Counts events, so that a task notices those after it began to wait.
+    /// The number of events so far. A waiting task compares it with the count when it began to
+    /// wait.
     events: Cell<u64>,
     /// The kernel will report an event. Any event resets this for both directions.
     armed: Cell<bool>,
@@ -154,7 +154,8 @@ impl Listener for Directions {
             if is_closed || flags.intersects(interest) {
                 side.events.set(side.events.get() + 1);
             }
-            // A task that waits for the other side registers again.
+            // Wake the waiters of both directions, so that the one without an event re-arms the
+            // one-shot registration.
             if let Some(waker) = side.waker.take() {
                 waker.wake();
             }
@@ -176,7 +177,7 @@ impl<T: AsFd> Pollable<T> {
         &self.watched.inner
     }
 
-    /// Waits until there is input or the end of it. Completes at once if there is already.
+    /// Waits until the descriptor is readable or at EOF. Completes immediately if it already is.
     pub async fn readable(&self) -> io::Result<()> {
         self.wait(&self.sides.read).await
     }

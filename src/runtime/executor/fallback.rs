@@ -75,7 +75,7 @@ fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses.into_iter().map(|(_, address)| address).collect()
 }
 
-/// The error with the lowest rank is reported.
+/// Ranks connection errors. The error with the lowest rank is reported.
 fn rank(error: &io::Error) -> u8 {
     match Errno::from_io_error(error) {
         // This host cannot use the address, usually because it has no IPv6.
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn families_alternate_in_the_order_of_the_resolver() {
+    fn address_families_alternate_in_resolver_order() {
         let [a, b, c, d] =
             ["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:4"].map(|it| it.parse().unwrap());
         assert_eq!(alternate_families(vec![a, b, c, d]), [a, d, b, c]);

@@ -1,5 +1,5 @@
-//! A simulated clock for tests: when no task is ready, it jumps to the next timer. Together with
-//! seeded random numbers, the same seed is the same run.
+//! A simulated clock for tests: when no task is ready, it jumps to the next timer. With seeded
+//! random numbers, runs are reproducible.
 
 use super::sleep;
 use rand::rngs::StdRng;
@@ -44,7 +44,7 @@ pub fn run<T>(seed: u64, work: impl Future<Output = T>) -> io::Result<T> {
 
 /// The simulated time; `None` on a thread without a simulation.
 pub fn now() -> Option<Instant> {
-    // Fails while the thread ends.
+    // `try_with` fails during thread teardown.
     CURRENT.try_with(|it| it.borrow().as_ref().map(|it| it.now)).ok().flatten()
 }
 
@@ -60,7 +60,7 @@ pub fn advance(time: Duration) {
     CURRENT.with_borrow_mut(|it| it.iter_mut().for_each(|it| it.now += time));
 }
 
-/// A new generator of random numbers: seeded in a simulation.
+/// Returns a new random number generator, derived from the seed if a simulation is running.
 pub fn random() -> StdRng {
     CURRENT.with_borrow_mut(|it| match it {
         Some(it) => StdRng::seed_from_u64(it.random.random()),

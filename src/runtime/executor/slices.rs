@@ -18,7 +18,7 @@ pub async fn cooperate() {
     }
 }
 
-/// Starts the round's slice if it has not started.
+/// Returns true if this round's slice has ended. The first call in a round starts the slice.
 fn has_slice_ended() -> bool {
     let (local, now) = (current(), now());
     let end = local.slice_end.get().unwrap_or(now + SLICE);

@@ -25,7 +25,7 @@ pub(super) struct Tasks {
 pub(super) struct Remote {
     woken: SegQueue<Runnable>,
     is_signalled: AtomicBool,
-    /// Never read: with edge triggering each write is an event.
+    /// An eventfd that wakes the executor. It is never read, because it is polled edge-triggered.
     pub core_waker: OwnedFd,
 }
 
@@ -47,7 +47,7 @@ impl Remote {
 /// True if this thread runs the executor that `remote` belongs to.
 fn is_current(remote: &Arc<Remote>) -> bool {
     let is_own = |local: &super::LocalExecutor| Arc::ptr_eq(&local.tasks.remote, remote);
-    // Fails while the thread ends, when nothing runs here any more.
+    // `try_with` fails during thread teardown, when no executor runs any more.
     CURRENT.try_with(|it| it.borrow().as_deref().is_some_and(is_own)).unwrap_or(false)
 }
 
@@ -56,7 +56,8 @@ impl Tasks {
         Self { ready: RefCell::default(), remote }
     }
 
-    /// The future is boxed, so that the task machinery is compiled once per output type.
+    /// Spawns a task. The future is boxed, so that the task machinery is compiled once per output
+    /// type.
     pub fn spawn<T: 'static>(&self, future: BoxedLocal<T>) -> Task<T> {
         let remote = Arc::clone(&self.remote);
         let schedule = move |task: Runnable| {
@@ -88,7 +89,7 @@ impl Tasks {
         }
     }
 
-    /// Takes over the tasks that other threads woke.
+    /// Moves the tasks that other threads woke to the ready queue.
     pub fn take_remote(&self) {
         // Reset the flag before reading the queue, so that a later push writes the eventfd again.
         self.remote.is_signalled.store(false, Ordering::SeqCst);

@@ -9,7 +9,7 @@ use std::sync::mpsc::sync_channel;
 const SHORT: Duration = Duration::from_millis(2);
 
 #[test]
-fn tasks_run_in_turn_and_none_is_starved() {
+fn yielding_tasks_run_round_robin() {
     let order = run(async {
         let order = Rc::new(RefCell::new(Vec::new()));
         let tasks: Vec<_> = (0..3)

@@ -18,9 +18,6 @@ impl<T> Thread<T> {
 }
 
 /// Runs the future of `make()` on a new thread until it ends. Pins the thread to `cpu` if given.
-///
-/// # Errors
-/// No thread can be created, or the CPU is not available.
 pub fn spawn_thread<G, F, T>(name: &str, cpu: Option<usize>, make: G) -> io::Result<Thread<T>>
 where
     G: FnOnce() -> F + Send + 'static,
@@ -30,10 +27,7 @@ where
     spawn_thread_on(name, cpu.as_slice(), make)
 }
 
-/// Like [`spawn_thread`], for a thread that is confined to `cpus` unless there are none.
-///
-/// # Errors
-/// No thread can be created, or a CPU is not available.
+/// Like [`spawn_thread`], but confines the thread to `cpus`. An empty list means no restriction.
 pub fn spawn_thread_on<G, F, T>(name: &str, cpus: &[usize], make: G) -> io::Result<Thread<T>>
 where
     G: FnOnce() -> F + Send + 'static,

@@ -58,7 +58,7 @@ pub fn sleep(duration: Duration) -> Sleep {
 
 #[derive(Debug)]
 pub struct Sleep {
-    /// `None`: later than the clock can represent.
+    /// The deadline; `None` if it is later than the clock can represent.
     at: Option<Instant>,
     entry: Option<u64>,
 }

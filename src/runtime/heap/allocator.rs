@@ -21,7 +21,7 @@ const LARGE_BYTES: usize = 128 << 10;
 /// The alignment that every mapping has.
 const PAGE_BYTES: usize = 4_096;
 
-/// Set before the first allocation, and never changed.
+/// True if `RLIMIT_DATA` or `RLIMIT_AS` is set. Written once, before the first allocation.
 static HAS_RLIMIT: AtomicBool = AtomicBool::new(false);
 
 #[used]

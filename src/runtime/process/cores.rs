@@ -15,14 +15,14 @@ pub fn cpu_limit() -> Option<usize> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placement {
     shards: usize,
-    /// Ascending.
+    /// The CPU IDs, in ascending order.
     pub cpus: Vec<u16>,
-    /// Whether each shard has one of the CPUs to itself. Otherwise all share all of them.
+    /// True if each shard has a CPU to itself. Otherwise the shards share all CPUs.
     pub is_pinned: bool,
 }
 
 impl Placement {
-    /// Places `shards`, by default one per CPU up to `cpu_limit` ([`cpu_limit`]).
+    /// Assigns shards to `cpus`. `shards` defaults to one per CPU, up to [`cpu_limit`].
     ///
     /// Threads are pinned only if there is one for each CPU and no quota restricts them. Under a
     /// quota the CPUs are shared with other containers, which would all pin to the same first ones.
@@ -38,9 +38,6 @@ impl Placement {
     }
 
     /// Runs the future that `make` returns on a new thread for this shard, until it ends.
-    ///
-    /// # Errors
-    /// The thread cannot be created, or a CPU does not exist.
     pub fn spawn<G, F, T>(&self, shard: usize, make: G) -> io::Result<Thread<T>>
     where
         G: FnOnce() -> F + Send + 'static,
@@ -64,9 +61,6 @@ pub fn run_here<T>(work: impl Future<Output = T>) -> io::Result<T> {
 }
 
 /// Runs the future that `make` returns on a new thread pinned to `cpu`, until it ends.
-///
-/// # Errors
-/// The thread cannot be created, or the CPU does not exist.
 pub fn spawn_core<G, F, T>(cpu: usize, make: G) -> io::Result<Thread<T>>
 where
     G: FnOnce() -> F + Send + 'static,
@@ -84,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quota_limits_the_default_and_only_dedicated_cpus_are_pinned() {
+    fn placement_respects_cpu_quota_and_pins_only_dedicated_cpus() {
         for (shards, cpu_limit, expected) in [
             (None, None, (4, true)),
             (None, Some(8), (4, true)),

@@ -3,18 +3,16 @@
 /// Alignment of memory mappings.
 const PAGE_BYTES: u64 = 4_096;
 
-/// Returns the free pages of this thread's heap to the system. The allocator only does this while
-/// it is used, but a core whose clients have left does not allocate. Takes milliseconds after many
-/// clients.
+/// Returns the free pages of this thread's heap to the system. The allocator does this only during
+/// allocations, which an idle core does not make. Takes milliseconds after many clients have left.
 pub fn release_free_pages() {
     // SAFETY: no argument refers to memory; the call only releases pages without live blocks.
     unsafe { libmimalloc_sys::mi_collect(true) };
 }
 
-/// Releases the pages of the program file that only the start needed: command line, settings,
-/// opening the store. The kernel maps sixteen pages at a time, so nearly the whole program is
-/// resident after a start. Pages that are needed again come back from the page cache, with one
-/// fault for sixteen pages and a few hundred faults in all. If the kernel refuses, nothing changes.
+/// Releases the resident pages of the program file, most of which only startup needed. The kernel
+/// maps sixteen pages per fault, so nearly the whole program is resident after startup. Pages that
+/// are needed again return from the page cache, in a few hundred faults. A failure is harmless.
 pub fn release_program_pages() {
     // SAFETY: `program_pages` is called during this call alone and only reads what it is given.
     unsafe { libc::dl_iterate_phdr(Some(program_pages), std::ptr::null_mut()) };

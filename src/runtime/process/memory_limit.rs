@@ -12,14 +12,15 @@ pub struct MemoryLimit {
 }
 
 impl MemoryLimit {
-    /// `None` if the kernel reports nothing.
+    /// Finds the lowest limit; `None` if the kernel reports none.
     pub fn detect() -> Option<Self> {
         let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         let limits = [
             ("physical memory", kib_field("/proc/meminfo", "MemTotal:")),
             ("cgroup", cgroup_limit(Path::new("/sys/fs/cgroup"), &membership)),
             ("RLIMIT_DATA", getrlimit(Resource::Data).current),
-            // The allocator reserves address space that it does not use.
+            // Only half of this limit is usable, because the allocator reserves address space that
+            // it does not use.
             ("RLIMIT_AS", getrlimit(Resource::As).current.map(|bytes| bytes / 2)),
         ];
         let candidates = limits.into_iter().filter_map(|(source, bytes)| Some((bytes?, source)));
@@ -27,8 +28,8 @@ impl MemoryLimit {
     }
 }
 
-/// The memory of this process that counts against its limit: what is mapped if that is an rlimit,
-/// otherwise what is resident and not backed by files.
+/// Returns the memory that counts against `limit`: mapped data for an rlimit, otherwise anonymous
+/// resident memory.
 pub fn charged_bytes(limit: Option<MemoryLimit>) -> u64 {
     let is_rlimit = limit.is_some_and(|limit| limit.source.starts_with("RLIMIT"));
     kib_field("/proc/self/status", if is_rlimit { "VmData:" } else { "RssAnon:" }).unwrap_or(0)
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_limit_of_all_ancestors_applies() {
+    fn cgroup_limit_is_the_lowest_of_all_ancestors() {
         let mount = std::env::temp_dir().join(format!("nacre-cgroup-{}", std::process::id()));
         for (file, value) in [
             ("pod/memory.max", "3000\n"),

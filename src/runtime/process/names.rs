@@ -5,8 +5,8 @@ use std::ffi::{c_char, c_int};
 
 /// Restricts host and user lookups to the built-in services: files, and DNS for hosts.
 ///
-/// glibc otherwise loads the libraries that `/etc/nsswitch.conf` names. Those of the machine belong
-/// to another glibc than the one in a static binary, which may end the process.
+/// Otherwise glibc loads the libraries named in `/etc/nsswitch.conf`. They belong to the host's
+/// glibc, not the statically linked one, and may crash the process.
 #[cfg(target_env = "gnu")]
 pub fn use_built_in() {
     unsafe extern "C" {

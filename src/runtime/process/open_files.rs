@@ -15,19 +15,19 @@ pub fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// The descriptors that client connections may not use.
+/// Returns the number of descriptors that client connections may not use.
 pub fn reserve(limit: u64) -> u64 {
     (limit / 16).clamp(128, 4_096).min(limit / 4)
 }
 
-/// Whether a client's connection may stay open. Counts a rejection otherwise.
+/// Returns true if a client's descriptor is below the reserved range. Otherwise counts a rejection.
 pub fn admit_client(socket: impl AsFd) -> bool {
     let limit = limit();
     record_admission(number(socket) < limit - reserve(limit))
 }
 
-/// Whether a health check or a forwarded query may open a socket. Clients cause these, so they get
-/// only half of the reserve. Counts a rejection otherwise.
+/// Returns true if a health check or a forwarded query may open a socket. Otherwise counts a
+/// rejection. Clients cause these sockets, so they may use only half of the reserve.
 pub fn admit_outbound() -> bool {
     let limit = limit();
     record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
@@ -60,7 +60,7 @@ fn record_admission(is_admitted: bool) -> bool {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_reserve_grows_with_the_limit_and_leaves_most_to_clients() {
+    fn descriptor_reserve_scales_with_the_limit_within_bounds() {
         let limits = [256, 1_024, 20_000, 1 << 20, u64::MAX];
         assert_eq!(limits.map(super::reserve), [64, 128, 1_250, 4_096, 4_096]);
     }

@@ -14,7 +14,7 @@ pub struct Signals {
     fd: OwnedFd,
 }
 
-/// What ended [`Signals::wait`].
+/// The event that ended [`Signals::wait`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitEvent {
     /// SIGTERM or SIGINT, by number.
@@ -79,7 +79,7 @@ impl Signals {
         }
     }
 
-    /// Whether a signal has arrived. Consumes it.
+    /// Consumes a pending signal without blocking. Returns true if there was one.
     pub fn is_pending(&self) -> bool {
         let mut entry = libc::pollfd { fd: self.fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
         // SAFETY: `entry` is a valid pollfd, and its descriptor is open.

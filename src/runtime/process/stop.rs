@@ -20,7 +20,7 @@ pub enum Phase {
     Now = 2,
 }
 
-/// Each core and the main thread have a clone, which is cheap.
+/// A handle to the shutdown state. Each core and the main thread hold a cheap clone.
 #[derive(Debug, Clone)]
 pub struct Stop {
     shared: Arc<StopState>,
@@ -33,8 +33,8 @@ struct StopState {
     running: AtomicUsize,
     /// The number of [`Hold`]s.
     holds: AtomicUsize,
-    /// One eventfd for each core. Readable from the request to stop on, because it is never
-    /// cleared.
+    /// One eventfd per core. It is never cleared, so it stays readable once a stop has been
+    /// requested.
     requested: Box<[OwnedFd]>,
     /// Readable when a core has ended since it was last cleared.
     ended: OwnedFd,
@@ -84,8 +84,8 @@ impl Stop {
         Ok(())
     }
 
-    /// A guard for a task that needs all cores once more after a stop was requested. They wait for
-    /// it for a limited time.
+    /// Returns a guard that keeps all cores running, for a limited time, after a stop was
+    /// requested.
     pub fn hold(&self) -> Hold {
         self.shared.holds.fetch_add(1, Ordering::AcqRel);
         Hold { stop: self.clone() }
@@ -137,7 +137,7 @@ impl Stop {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopReason {
     Requested,
-    /// A core ended by itself; its own error has the reason.
+    /// A core exited without a stop request. That core's error gives the reason.
     CoreLost,
 }
 
@@ -195,7 +195,7 @@ mod tests {
     use crate::executor;
 
     #[test]
-    fn phases_go_forward_only() {
+    fn shutdown_phase_never_goes_back() {
         let stop = Stop::new(2).unwrap();
         assert_eq!(stop.phase(), Phase::Running);
         stop.request(Phase::Now);

@@ -19,7 +19,7 @@ fn drained(port: &mut Port<u32, u64>, budget: usize) -> Vec<(u16, MeshMessage<u3
 }
 
 #[test]
-fn each_pair_has_its_own_ordered_channels() {
+fn messages_between_each_pair_of_cores_keep_their_order() {
     let mut ports = mesh(3, SIZES);
     for (from, port) in ports.iter_mut().enumerate() {
         for to in (0..3_u16).filter(|&to| usize::from(to) != from) {
@@ -72,7 +72,7 @@ fn a_busy_core_does_not_use_the_capacity_of_others() {
 }
 
 #[test]
-fn only_active_channels_are_reported() {
+fn reply_capacity_is_reported_only_for_active_channels() {
     let mut ports = mesh(64, SIZES);
     let capacity = |port: &mut Port<u32, u64>| {
         let mut reported = Vec::new();

@@ -28,7 +28,7 @@ impl Engine {
             {
                 Ok((fd, peer)) => {
                     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
-                    // Does not happen with TCP.
+                    // A TCP connection always has a peer address.
                     let peer = peer.unwrap_or((Ipv6Addr::UNSPECIFIED, 0).into());
                     self.register(fd, peer, handler);
                 }
@@ -83,7 +83,7 @@ impl Engine {
         let Socket { generation, .. } = socket;
         let data = EventData::new_u64(u64::from(generation) << 32 | u64::from(slot));
         if epoll::add(&self.epoll, &fd, data, SOCKET_EVENTS).is_err() {
-            // The user's limit of watched descriptors.
+            // The per-user limit of epoll watches is reached.
             self.sends.counters.accept_errors += 1;
             self.sends.table.free(socket);
             self.free.push(slot);

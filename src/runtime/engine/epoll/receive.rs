@@ -11,7 +11,8 @@ use rustix::net::{RecvFlags, recv, sockopt};
 const RECEIVE_BURST_MAX: usize = 4;
 
 impl Engine {
-    /// Reads what a socket has, up to a bound; the rest follows in the next turn.
+    /// Reads from a socket up to `RECEIVE_BURST_MAX` times. Remaining input is read in the next
+    /// turn.
     pub(super) fn receive(&mut self, socket: Socket, handler: &mut impl Handler) {
         for _ in 0..RECEIVE_BURST_MAX {
             let Some(entry) = self.sends.table.get(socket) else { return };

@@ -7,11 +7,11 @@ use crate::engine::{CloseCause, Socket};
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
-/// Sends of up to this size are reported to the handler late. It holds back output only above a
-/// much larger backlog, so it does not need to know at once.
+/// Sends up to this size may be reported to the handler late. The handler throttles output only at
+/// a much larger backlog.
 const LATE_NOTIFY_BYTES: usize = 4 * 1_024;
 
-/// Capacity, in sockets, up to which the list of a busy turn is kept for the next.
+/// Maximum capacity of the `listed` vector that is kept for the next turn.
 const LISTED_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
@@ -76,8 +76,8 @@ impl Engine {
         }
     }
 
-    /// The peer accepts no more bytes. If it is gone, bytes that it sent before may still be
-    /// unread: the next receive delivers them and then reports the end.
+    /// Handles a send error. If the peer is gone, its last bytes may still be unread: the next
+    /// receive delivers them and then reports the close.
     fn send_failed(&mut self, socket: Socket, error: Errno) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         if entry.state != State::Open {

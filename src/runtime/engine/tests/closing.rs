@@ -35,7 +35,7 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
     for (mut stream, socket, bytes) in clients {
         assert_eq!(bed.seen(socket).closed, Some(CloseCause::PeerClosed));
         assert!(bed.seen(socket).bytes == bytes);
-        // What was queued when the peer finished is still sent, followed by our FIN.
+        // Bytes queued before the peer's FIN are still sent, followed by the server's FIN.
         let mut back = Vec::new();
         stream.read_to_end(&mut back).unwrap();
         assert!(back == bytes);

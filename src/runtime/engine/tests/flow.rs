@@ -107,7 +107,7 @@ fn slow_reader_starts_no_kernel_worker() {
     let reading = spawn_peer(move || {
         let mut left = bytes.len();
         while left > 0 {
-            // Slower than loopback, so that each window is waited for.
+            // Read slowly, so that the sender has to wait for each TCP window.
             std::thread::sleep(Duration::from_micros(100));
             left -= stream.read(&mut [0; 4_096]).unwrap();
         }
@@ -138,8 +138,8 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
     assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "the test tests nothing");
 }
 
-/// Input on many sockets at once: each receive may fail a few times, not once for every buffer that
-/// others get.
+/// With input on many sockets at once, each receive may lack a buffer a few times, but the total of
+/// retries must stay linear.
 #[test]
 fn input_burst_causes_linear_receive_retries() {
     let sockets = 400;

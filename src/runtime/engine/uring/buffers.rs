@@ -63,7 +63,7 @@ impl ReceiveBuffers {
         self.count
     }
 
-    /// The first `length` bytes of a buffer a completion has named.
+    /// Returns the first `length` bytes of the buffer that a completion refers to.
     ///
     /// Panics when the kernel names a buffer that does not exist.
     pub fn bytes(&self, buffer: u16, length: usize) -> &[u8] {

@@ -13,7 +13,7 @@ use io_uring::opcode::{Close, FixedFdInstall, SetSockOpt};
 use io_uring::types::Fixed;
 use std::mem::size_of;
 
-/// Closes with a reset, at once.
+/// The `SO_LINGER` value that makes a close send a reset.
 static RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
 
 /// Without `IORING_FIXED_FD_NO_CLOEXEC`, so the short-lived descriptor is close-on-exec.
@@ -85,8 +85,8 @@ impl Engine {
         }
     }
 
-    /// A cancel found no request: it has finished, or is being processed. In the second case it
-    /// must be cancelled again.
+    /// Handles a cancel that found no request. The request has either finished or is being
+    /// processed; in the latter case it is cancelled again.
     pub(super) fn on_cancel_failed(&mut self, ring: usize, tag: Tag) {
         let socket = self.socket(ring, tag);
         if let Some(entry) = self.sends.table.get(socket)

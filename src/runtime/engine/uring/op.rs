@@ -6,7 +6,7 @@ use crate::engine::limits::RING_SLOTS_MAX;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Op {
-    /// `index` is the accept slot that holds the peer's address.
+    /// An accept. The tag's `index` is the accept slot that holds the peer's address.
     Accept = 1,
     Receive = 2,
     Send = 3,

@@ -85,9 +85,9 @@ impl Engine {
         }
     }
 
-    /// Starts receives again that found no buffer: in each ring at most half as many as it has
-    /// buffers, and only when it holds no completion, so that most of them find one. If all were
-    /// started at once, a burst of input on n sockets would cost n² receives.
+    /// Re-arms receives that found no buffer. So that most of them now find one, a ring re-arms at
+    /// most half as many as it has buffers, and only while it has no completions. Re-arming all at
+    /// once would cost n² receives for a burst on n sockets.
     pub(super) fn resume_receives(&mut self) {
         for ring in 0..self.rings.len() {
             if self.rings[ring].unbuffered.is_empty() || self.rings[ring].has_completions() {
@@ -107,7 +107,7 @@ impl Engine {
         }
     }
 
-    /// Whether there is input for which no buffer was free.
+    /// Returns true if any socket has input for which no buffer was free.
     pub(super) fn has_unbuffered(&self) -> bool {
         self.rings.iter().any(|ring| !ring.unbuffered.is_empty())
     }

@@ -18,7 +18,7 @@ use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::time::Duration;
 
-/// Where the kernel writes the peer's address of one accept.
+/// The buffer into which the kernel writes the peer's address for one accept.
 pub(super) struct AcceptAddress {
     pub address: libc::sockaddr_storage,
     pub length: libc::socklen_t,
@@ -41,16 +41,16 @@ pub(super) struct Ring {
     sparse: bool,
     /// Requests that did not fit into the submission queue.
     overflow: VecDeque<squeue::Entry>,
-    /// Requests without their last completion. Requests that report only failures (cancels,
-    /// options) own no memory and are not counted.
+    /// The number of requests that await their final completion. Requests that report only failures
+    /// (cancels, options) own no memory and are not counted.
     in_flight: usize,
 }
 
 /// How a ring wakes a sleeping core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WakeMode {
-    /// The core sleeps in this ring. The kernel's part of each request runs in the core's own
-    /// system calls. That is the cheapest way, but no other ring can wait for such a ring.
+    /// The core sleeps in this ring, and the kernel's task work runs inside the core's own system
+    /// calls. This is the cheapest mode, but another ring cannot poll such a ring.
     Direct,
     /// The core sleeps in another ring, which polls the descriptor of this one.
     ByDescriptor,
@@ -116,7 +116,8 @@ impl Ring {
     ///
     /// # Safety
     ///
-    /// What the request points to must stay valid and unchanged until its last completion.
+    /// The memory that the request points to must stay valid and unchanged until its last
+    /// completion.
     pub unsafe fn push(&mut self, entry: squeue::Entry, tag: Tag) {
         self.in_flight += 1;
         // SAFETY: passed on to the caller.
@@ -127,7 +128,7 @@ impl Ring {
     ///
     /// # Safety
     ///
-    /// What the request points to must be static.
+    /// The memory that the request points to must be static.
     pub unsafe fn push_silent(&mut self, entry: squeue::Entry, tag: Tag) {
         let entry = entry.user_data(tag.pack()).flags(squeue::Flags::SKIP_SUCCESS);
         // SAFETY: passed on to the caller.
@@ -151,16 +152,16 @@ impl Ring {
         self.sparse |= index >= self.occupied + SPARE_SLOTS_MAX;
     }
 
-    /// Keeps the slots in use dense. When clients connect and disconnect, the kernel allocates one
-    /// slot after the other up to the end of the table, and all data kept by slot would grow with
-    /// it. So its search is restarted at the lowest free slot.
+    /// Keeps the used slots dense by restarting the kernel's search at the lowest free slot. Under
+    /// connection churn the kernel would otherwise advance to the end of the table, and all
+    /// per-slot data would grow with it.
     pub fn keep_dense(&mut self, slots: u32) {
         if std::mem::take(&mut self.sparse) {
             sys::search_from_lowest(self.uring.as_raw_fd(), slots);
         }
     }
 
-    /// Cancels the request with this tag. Its own completion reports the result.
+    /// Cancels the request with the tag `target`. That request's completion reports the result.
     pub fn cancel(&mut self, target: Tag) {
         let cancel = io_uring::opcode::AsyncCancel::new(target.pack()).build();
         let tag = Tag::new(Op::Cancel, target.index, target.generation);
@@ -175,7 +176,8 @@ impl Ring {
             return self.enter(counters);
         }
         counters.enters += 1;
-        // Whatever ends it early (a signal, a full completion queue), the caller checks again.
+        // Errors (a signal, a full completion queue) only end the wait early; the caller checks
+        // again.
         let _ = match timeout {
             None => self.uring.submit_and_wait(1),
             Some(time) => {
@@ -185,9 +187,9 @@ impl Ring {
         };
     }
 
-    /// True if there are completions, or perhaps deferred work that an enter would complete. The
-    /// kernel sets its flag for such work after it has queued the work, possibly when it is done
-    /// already; then the flag stays set until there is more.
+    /// Returns true if there are completions, or if the kernel flags deferred work. The flag can be
+    /// stale: the kernel sets it after queueing the work, which may be done by then, and it stays
+    /// set until there is more.
     pub fn may_have_completions(&mut self) -> bool {
         let submission = self.uring.submission();
         let due = submission.taskrun() || submission.cq_overflow();

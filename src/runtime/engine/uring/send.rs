@@ -8,7 +8,7 @@ use crate::engine::table::{CloseCause, NO_OUTBOX, Socket, State};
 use io_uring::opcode::Send;
 use io_uring::types::Fixed;
 
-/// Capacity, in sockets, up to which the list of a busy turn is kept for the next.
+/// Maximum capacity of the `listed` vector that is kept for the next turn.
 const LISTED_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
@@ -85,8 +85,8 @@ impl Engine {
         }
     }
 
-    /// The peer accepts no more bytes. If it is gone, bytes that it sent before may still be
-    /// unread: the active receive delivers them and then reports the end.
+    /// Handles a send error. If the peer is gone, its last bytes may still be unread: the active
+    /// receive delivers them and then reports the close.
     fn send_failed(&mut self, socket: Socket, errno: i32) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         let receiving = entry.receiving;

@@ -14,14 +14,14 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::time::Duration;
 
-/// A descriptor that ends a sleep.
+/// A descriptor that wakes the core when it is readable.
 #[derive(Debug)]
 pub(super) struct Watch {
     fd: OwnedFd,
     /// The poll request is pending.
     armed: bool,
-    /// True: each write to the descriptor is reported, so it need not be read. False: the poll is
-    /// started again after each event, and then reports whether the descriptor is still readable.
+    /// If true, a multishot poll reports each write, so the descriptor need not be read. If false,
+    /// a one-shot poll is re-armed after each event and fires while the descriptor is readable.
     each_write: bool,
 }
 
@@ -67,7 +67,8 @@ impl Engine {
         [self.sends.next_timeout(), retry].into_iter().flatten().min()
     }
 
-    /// Starts the missing polls. Needed while the core is busy too, so that its tasks run.
+    /// Arms a poll for each watch that has none. A busy core needs this too, or its tasks would not
+    /// run.
     pub(super) fn arm_watches(&mut self) {
         for (number, watch) in self.watches.iter_mut().enumerate() {
             let Some(watch) = watch.as_mut().filter(|watch| !watch.armed) else { continue };
