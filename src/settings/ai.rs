@@ -33,7 +33,8 @@ pub struct AiSettings {
     pub addresses: Vec<SocketAddr>,
 }
 
-/// `None` if the registry is disabled. It needs both the naming and the config module.
+/// Reads the AI registry's settings; `None` if it is disabled. The registry needs both the naming
+/// and the config module.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSettings> {
     if !reader.flag(&keys::AI) || settings.function_mode != FunctionMode::All {
         reader.layers.deactivate(&DEPENDENT);

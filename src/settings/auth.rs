@@ -28,7 +28,7 @@ pub struct AuthSettings {
     /// Whether repeated logins of a user return the same token for a while.
     pub token_cache: bool,
     pub unbound_tokens: UnboundTokens,
-    /// The LDAP directory with further users.
+    /// The LDAP directory that authenticates additional users.
     pub directory: Option<LdapConfig>,
     pub oidc: Option<OidcSettings>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
@@ -57,7 +57,8 @@ impl PartialEq for AuthSettings {
 impl Eq for AuthSettings {}
 
 impl AuthSettings {
-    /// The policy for the cores. `stored_key` is this node's copy of the replicated key.
+    /// Builds the authentication policy for the cores. `stored_key` is this node's copy of the
+    /// replicated key.
     pub fn policy(&self, stored_key: Option<Vec<u8>>) -> Policy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
         let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
@@ -92,8 +93,8 @@ impl Settings {
     }
 }
 
-/// An invalid signing key aborts startup, even if authentication is off. The exception is a default
-/// key of Nacos ([`ignored_key`]).
+/// Reads the authentication settings. An invalid signing key aborts startup even if authentication
+/// is off, unless it is a default key of Nacos ([`ignored_key`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
     let clients = switch(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
     let kind = kind(reader);
@@ -118,7 +119,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
     }
 }
 
-/// An empty value means "not set".
+/// Reads an optional boolean; `None` if it is unset or empty.
 fn switch(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
     reader.configured(key).and_then(|(value, _)| keys::flag(&value))
 }
@@ -169,16 +170,13 @@ pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
     }
 }
 
-/// Whether a value in the file would be used.
+/// Returns true unless the environment or a flag overrides the signing key of the properties file.
 fn key_comes_from_file(reader: &mut Reader<'_>) -> bool {
     let origin = reader.configured(&keys::TOKEN_KEY).map(|(_, origin)| origin);
     !matches!(origin, Some(Origin::Environment { .. } | Origin::Flag { .. }))
 }
 
 /// Reads only the signing key, from a properties file that was changed while the node runs.
-///
-/// # Errors
-/// The key is invalid, or the file cannot be read.
 pub fn read_signing_key(
     path: &Path,
     environment: Vec<(String, String)>,
@@ -212,15 +210,15 @@ fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
                 "{reason}; allowed: Base64 of at least 32 random bytes (openssl rand -base64 48), or \
                  an empty value to use a generated key"
             );
-            // The value is a secret or was meant to be one.
+            // Never show the value, which may be a secret.
             reader.reject(&keys::TOKEN_KEY, NOT_SHOWN, origin, reason);
             None
         }
     }
 }
 
-/// Whether a signing key is publicly known. Docker keeps the quotes of an env file, and one image
-/// writes `${NACOS_AUTH_TOKEN:-KEY}`, whose default begins with the dash.
+/// Returns true if a signing key is publicly known. Ignores quotes, which Docker keeps in env
+/// files, and a leading dash, which remains from one image's `${NACOS_AUTH_TOKEN:-KEY}`.
 pub(super) fn is_published(value: &str) -> bool {
     token::is_published(value.trim_matches(['"', '\'']).trim_start_matches('-'))
 }

@@ -35,7 +35,7 @@ pub struct Certificates {
     pub own: IdentitySource,
     pub clients: ClientAuthMode,
     pub trusted: Option<TrustSource>,
-    /// Comma-separated Java names; empty: all secure ones.
+    /// Comma-separated TLS versions by their Java names; empty allows all secure ones.
     pub versions: String,
     pub ciphers: String,
     /// Clients without TLS are served as well.
@@ -66,7 +66,7 @@ pub enum ClientAuthMode {
     Any,
 }
 
-/// The bytes of all files.
+/// The contents of a port's certificate, key and CA files.
 #[derive(PartialEq, Eq)]
 pub struct CertificateFiles {
     own: Vec<u8>,
@@ -87,8 +87,6 @@ impl Certificates {
         Ok(CertificateFiles { own, key, trusted })
     }
 
-    /// # Errors
-    /// A file is invalid; the message names it and what was expected.
     pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
         let options = ServerOptions {
             identity: self.identity(files)?,
@@ -165,7 +163,7 @@ impl Certificates {
                 Some((last, failures)) if *last == reason => failures + 1,
                 _ => 1,
             };
-            // On the first failure, the files may be only partly updated.
+            // Warn only on the second failure: the first may have read partly updated files.
             if failures == 2 {
                 tracing::warn!(
                     target: "nacre::boot::certificates",

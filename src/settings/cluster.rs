@@ -76,7 +76,7 @@ pub(super) fn address_server(
     })
 }
 
-/// `None` if the node is standalone.
+/// Reads the cluster settings; `None` if the node is standalone.
 pub(super) fn read(
     reader: &mut Reader<'_>,
     sources: &Sources,
@@ -159,7 +159,7 @@ fn timing(reader: &mut Reader<'_>) -> Timing {
     Timing { heartbeat, election }
 }
 
-/// The members, the key that lists them, and where it is set.
+/// Returns the member list, with the key or file that defines it and its origin.
 fn member_list(
     reader: &mut Reader<'_>,
     sources: &Sources,
@@ -213,7 +213,7 @@ pub(super) fn unused_lists(
     ignored.collect()
 }
 
-/// Which of the members this node is.
+/// Finds this node's address in the member list.
 fn own_address(
     reader: &mut Reader<'_>,
     members: &BTreeSet<String>,
@@ -253,7 +253,6 @@ fn own_address(
     }
 }
 
-/// The text of a file with the secret.
 pub fn read_secret(path: &Path) -> Result<String, String> {
     let bytes = read_bounded(path).map_err(|error| error.to_string())?;
     text::decode(&bytes).map(|read| read.text).map_err(|reason| reason.to_string())
@@ -264,7 +263,7 @@ fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
     Some(path).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-/// `None` if no secret is set; `Err` if it is invalid.
+/// Reads the cluster secret; `None` if none is set, `Err` if it is invalid.
 fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
     let (text, key, value, origin) = match reader.configured(&keys::CLUSTER_SECRET_FILE) {
         Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {

@@ -30,7 +30,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> ConsistencySettings {
     ConsistencySettings { max_version, check_interval, linearizable_reads }
 }
 
-/// Configs in an external database are not in the log, so a read index says nothing about them.
+/// Rejects linearizable reads with an external database: its configs are not in the Raft log, so a
+/// read index does not cover them.
 pub(super) fn check_database(reader: &mut Reader<'_>, settings: &Settings) {
     if settings.consistency.linearizable_reads && settings.database.is_some() {
         let (value, origin) = reader.text(&keys::LINEARIZABLE_READS);

@@ -16,14 +16,14 @@ pub struct DatabaseSettings {
     pub both_names: bool,
     /// How long startup waits for an unreachable server.
     pub startup_timeout: Duration,
-    /// Old history is deleted. Only an explicit retention allows that, because other servers on the
-    /// same tables may keep it longer.
+    /// Whether old history is deleted. Requires an explicit retention setting, because other
+    /// servers on the same tables may keep history longer.
     pub prunes_history: bool,
-    /// False without the config module.
+    /// False if the config module is disabled.
     pub reads_configs: bool,
 }
 
-/// The URL, user and password of each database that `db.num` can count.
+/// The URL, user and password keys of each database. `db.num` selects how many are used.
 const SERVERS: [[&Key; 3]; 4] = [
     [&keys::DB_URL, &keys::DB_USER, &keys::DB_PASSWORD],
     [&keys::DB_URL_1, &keys::DB_USER_1, &keys::DB_PASSWORD_1],
@@ -31,7 +31,7 @@ const SERVERS: [[&Key; 3]; 4] = [
     [&keys::DB_URL_3, &keys::DB_USER_3, &keys::DB_PASSWORD_3],
 ];
 
-/// `None`: the embedded store is used.
+/// Reads the external database's settings; `None` if the embedded store is used.
 pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<DatabaseSettings> {
     let (platform, origin) = platform(reader)?;
     let mut targets = Vec::new();
@@ -137,8 +137,8 @@ fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
     selected
 }
 
-/// The servers of one URL; `None`: there is no URL. User and password are those of the first URL,
-/// unless it has its own.
+/// Parses the servers of one JDBC URL; `None` if the URL is unset. User and password default to
+/// those of the first URL.
 fn target(
     reader: &mut Reader<'_>,
     platform: Platform,

@@ -10,7 +10,7 @@ use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-/// The port of DNS servers that are named without one.
+/// The default port of upstream DNS servers.
 const UPSTREAM_PORT: u16 = 53;
 
 /// Defaults that `nacos.naming.dns.enabled` and `.forward-enabled` select, as in Nacos.
@@ -22,7 +22,6 @@ const NACOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 const PRIVATE_NETWORKS: [&str; 5] =
     ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
-/// `None` if DNS is disabled.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::DnsSettings> {
     let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
     let listen = listen(reader, settings, as_nacos)?;
@@ -118,8 +117,8 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
     }
 }
 
-/// DNS has no authentication, so with client authentication or a policy service it serves only the
-/// listed namespaces.
+/// Returns the namespaces that DNS serves; `None` for all. DNS has no authentication, so a list is
+/// required if client authentication or a policy service is enabled.
 fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<String>> {
     let fits = |name: &str| name.len() <= LABEL_BYTES_MAX;
     let mut listed =
@@ -183,7 +182,7 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         };
         listen.iter().any(|listened| listened.port() == at.port() && own(listened))
     };
-    // The further addresses of host names are tried last, within the limit.
+    // Append each host name's other addresses as fallbacks, up to the limit.
     for address in fallbacks {
         if upstreams.len() < UPSTREAMS_MAX && !upstreams.contains(&address) && !is_own(&address) {
             upstreams.push(address);

@@ -30,8 +30,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
     })
 }
 
-/// Startup fails if only one of address and namespaces is set, because the operator would rely on
-/// checks that never run.
+/// Reads the namespaces subject to external authorization. Setting only the address or only the
+/// namespaces is an error, because the operator would rely on checks that never run.
 fn namespaces(reader: &mut Reader<'_>, lacks_address: bool) -> Vec<String> {
     let key = &keys::EXT_AUTHZ_NAMESPACES;
     let (text, origin) = reader.text(key);

@@ -16,7 +16,7 @@ const SWITCHES: [(&Key, Module); 8] = [
     (&keys::WEBHOOK, Module::Config),
 ];
 
-/// Nacos' modes `microservice` and `ai` include both modules.
+/// Reads `nacos.functionMode`. Nacos' modes `microservice` and `ai` enable both modules.
 pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
     match reader.text(&keys::FUNCTION_MODE).0.to_ascii_lowercase().as_str() {
         "naming" => FunctionMode::Naming,

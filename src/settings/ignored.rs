@@ -133,7 +133,8 @@ fn non_utf8_warning(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
     ))
 }
 
-/// A mistake in the member list must not silently start several independent nodes.
+/// Warns if the settings request a cluster but the node runs standalone, so that a wrong member
+/// list does not silently start independent nodes.
 fn standalone_warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     if settings.cluster.is_some() || reader.flag(&keys::STANDALONE) {
         return None;

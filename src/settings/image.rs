@@ -1,8 +1,8 @@
 //! The container image is a drop-in replacement for Nacos': it has the same directory layout and
 //! honours the variables of its start script.
 //!
-//! Most of them are aliases of keys ([`crate::settings::keys`]). `MODE` is too generic a name, so
-//! it applies only where [`HOME`] is set, as in the image.
+//! Most of these variables are aliases of keys ([`crate::settings::keys`]). `MODE` is too generic a
+//! name, so it applies only where [`HOME`] is set, as in the image.
 
 use crate::settings::keys;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 /// The environment variable that names the directory with `conf`.
 pub const HOME: &str = "NACRE_HOME";
 
-/// `standalone` or `cluster`, in Nacos' image.
+/// The variable of Nacos' image that selects `standalone` or `cluster`.
 pub const MODE: &str = "MODE";
 
 /// The directory with `application.properties` and `cluster.conf`, in the image.
@@ -68,8 +68,8 @@ pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, 
     url.into_iter().chain(others).collect()
 }
 
-/// Whether a variable that is not a key configures Nacos or its images. `has_url`: [`database`]
-/// has used the parts of the database URL.
+/// Returns true if a variable that is not a known key is meant for Nacos or its images. `has_url`
+/// is true if [`database`] has built a URL from the variables.
 pub fn is_for_nacos(name: &str, value: &str, has_url: bool) -> bool {
     const PREFIXES: [&str; 12] = [
         "DB_POOL_",

@@ -4,7 +4,8 @@ use super::keys::{self, Key, KeyLookup};
 use super::source::{Assignment, Layers, NOT_SHOWN, Origin};
 use std::fmt;
 
-/// What a key needs in order to have an effect, by a part of its name. The first match applies.
+/// Pairs of a key name fragment and the prerequisite for such keys to have an effect. The first
+/// match applies.
 const PREREQUISITES: &[(&str, &str)] = &[
     ("tls.trust", "nacos.remote.server.rpc.tls.enableTls=true and .mutualAuthEnable=true"),
     ("rpc.tls.", "nacos.remote.server.rpc.tls.enableTls=true"),
@@ -43,9 +44,9 @@ const PREREQUISITES: &[(&str, &str)] = &[
 /// The effective and the ignored settings. Contains no secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inventory {
-    /// In the order of the key table, including defaults.
+    /// The effective settings, including defaults, in the order of the key table.
     pub effective: Vec<Effective>,
-    /// In the order of the sources.
+    /// The ignored settings, in the order of the sources.
     pub ignored: Vec<Ignored>,
 }
 
@@ -68,22 +69,23 @@ pub struct Ignored {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
     Unknown,
-    /// It enables a feature of Nacos that is not supported.
+    /// The key enables a feature of Nacos that is not supported.
     Unsupported,
-    /// It tunes a part of Nacos that has no equivalent, such as Tomcat.
+    /// The key tunes a part of Nacos that has no equivalent, such as Tomcat.
     NotApplicable,
-    /// Its feature is disabled. `is_default`: the value would change nothing anyway.
+    /// The key's feature is disabled. `is_default` is true if the value equals the default anyway.
     Inactive {
         requires: &'static str,
         is_default: bool,
     },
     Empty,
-    /// `conflicts`: the same file or environment also sets a different value.
+    /// Another assignment takes precedence. `conflicts` is true if it has a different value in the
+    /// same file or environment.
     Overridden {
         by: Origin,
         conflicts: bool,
     },
-    /// A value that is never accepted.
+    /// The signing key is publicly known, so it is never used.
     PublishedKey,
     UnreadFile(&'static str),
 }
@@ -104,7 +106,8 @@ impl fmt::Display for Reason {
 }
 
 impl Inventory {
-    /// Call it after all features have read their keys: a key that none has read is inactive.
+    /// Builds the inventory. Call it after all features have read their keys, because an unread key
+    /// counts as inactive.
     pub(super) fn new(layers: &Layers) -> Self {
         let active = keys::USED.iter().filter(|key| layers.is_active(key));
         let effective = active.filter_map(|key| effective(layers, key)).collect();
@@ -143,7 +146,7 @@ fn is_published(key: &Key, value: &str) -> bool {
     key.name == keys::TOKEN_KEY.name && super::auth::is_published(value)
 }
 
-/// `None` if the assignment has an effect.
+/// Returns the reason why an assignment is ignored; `None` if it has an effect.
 fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
     let value = layers.resolve(&assignment.value.raw).unwrap_or_default();
     let key = match assignment.lookup {

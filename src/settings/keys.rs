@@ -644,14 +644,14 @@ keys! {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyLookup {
-    /// It has an effect. `rank` is 0 for the key's own name; a lower rank wins.
+    /// A key that has an effect. `rank` is 0 for the key's own name; a lower rank takes precedence.
     Used {
         key: &'static Key,
         rank: isize,
     },
     /// A key of Nacos that has no effect here, with the type of its value if that is checked.
     Tolerated(Option<ValueType>),
-    /// It enables an unsupported feature, if its value is `true` or any text.
+    /// A key that enables an unsupported feature if its value is `true` or non-empty text.
     Unsupported(&'static str, ValueType),
     Unknown,
 }
@@ -660,7 +660,7 @@ pub enum KeyLookup {
 /// `NACOS_SERVER_MAIN_PORT` and `nacos.server.main-port` mean `nacos.server.main.port`. Invisible
 /// characters are ignored as well.
 pub fn lookup(name: &str) -> KeyLookup {
-    // It differs from `LDAP_READER` only in case, so it has no relaxed spelling.
+    // `LDAP_TEMPLATE` differs from `LDAP_READER` only in case, so it must match exactly.
     if name == LDAP_TEMPLATE.name {
         return KeyLookup::Used { key: &LDAP_TEMPLATE, rank: 0 };
     }
@@ -706,7 +706,7 @@ pub fn summarized(name: &str) -> String {
 /// `nacos.core.auth.`, or is a misspelling of such a key.
 pub fn is_auth_key(name: &str) -> bool {
     const ROOT: &str = "nacos.core.auth.";
-    // Earlier releases start with any key of this plugin.
+    // Unknown keys of the OIDC plugin are exempt, because earlier releases accepted them.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
     let is_below = !is_oidc && relaxed(name).starts_with(&relaxed(ROOT));
     is_below || suggest::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))

@@ -9,7 +9,7 @@ use nacre_shards::key::DEFAULT_GROUP;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::path::Path;
 
-/// `None` if no import, export or resource sync is enabled.
+/// Reads the Kubernetes settings; `None` if no import, export or resource sync is enabled.
 pub(super) fn read(
     reader: &mut Reader<'_>,
     sources: &Sources,
@@ -88,7 +88,8 @@ fn namespaces<T>(
     read.map_err(reject).ok()
 }
 
-/// `switch` is the key that enables the sync; errors are reported against it.
+/// Loads the API credentials from a kubeconfig or from the pod. Errors of the latter are reported
+/// against `switch`, the key that enables the sync.
 fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<ApiAccess> {
     let file = reader.configured(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {

@@ -7,7 +7,7 @@ use nacre_auth::password::Password;
 use nacre_proto::list;
 use std::time::Duration;
 
-/// Stands for the user name in a DN template.
+/// The placeholder for the user name in a DN template.
 const NAME: &str = "{0}";
 
 pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
@@ -31,7 +31,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
     }
 }
 
-/// URLs that are separated by spaces, as in Java, or by commas.
+/// Parses LDAP URLs separated by spaces, as in Java, or by commas.
 fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     let (urls, origin) = reader.text(key);
     let listed = list::words(&urls);
@@ -44,7 +44,8 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     })
 }
 
-/// The attribute becomes part of a search filter.
+/// Reads the login attribute. Its characters are restricted, because it becomes part of a search
+/// filter.
 fn attribute(reader: &mut Reader<'_>) -> String {
     let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {

@@ -16,7 +16,7 @@ pub struct MemberError(String);
 /// The members as `host:port`. Entries are `host[:port][?metadata]`, and `#` starts a comment.
 ///
 /// # Errors
-/// The first invalid entry. Skipping it could split the cluster.
+/// Fails on the first invalid entry, because skipping it could split the cluster.
 pub fn parse(text: &str) -> Result<BTreeSet<String>, MemberError> {
     let lines = text.split(['\n', '\r']).filter_map(|line| line.split('#').next());
     // Docker keeps the quotes of a value in an env file.
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_usual_separator_splits_the_list() {
+    fn member_list_accepts_all_common_separators() {
         let expected = ["[::1]:2", "a:1", "b_c.d:8848"].map(str::to_owned).into();
         for separator in [",", " ", ";", "\n", "\r\n", "\t", ", ", "，", "\u{A0}", " # note\n"] {
             let list = ["a:1?raft_port=7", "b_c.d", "[::1]:2"].join(separator);

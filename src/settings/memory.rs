@@ -5,12 +5,12 @@ use super::keys::{self, Key};
 use nacre_proto::list;
 use nacre_shards::budget::quota::{Quota, Quotas};
 
-/// Below this, a node cannot write a checkpoint of the largest config.
+/// Minimum memory limit. With less, a node cannot write a checkpoint of the largest config.
 const LIMIT_BYTES_MIN: u64 = 64 << 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemorySettings {
-    /// `None`: the limit that the kernel reports.
+    /// The configured memory limit; `None` uses the limit that the kernel reports.
     pub limit: Option<u64>,
     pub quotas: Quotas,
 }
@@ -38,7 +38,8 @@ fn parsed<T: Default>(reader: &mut Reader<'_>, key: &Key, parse: impl Fn(&str) -
     })
 }
 
-/// Bytes, with an optional binary unit as the JVM, systemd, Docker or Kubernetes spell it.
+/// Parses a byte size with an optional binary unit, as written for the JVM, systemd, Docker or
+/// Kubernetes.
 fn size(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let shift = match unit.trim().to_ascii_lowercase().as_str() {
@@ -52,7 +53,7 @@ fn size(text: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(1 << shift)
 }
 
-/// A list of `namespace=limit`. `*`, or no namespace, sets the default.
+/// Parses a list of `namespace=limit` entries. `*`, or a bare limit, sets the default.
 fn quota(text: &str, limit: impl Fn(&str) -> Option<u64>) -> Option<Quota> {
     let mut quota = Quota::default();
     for item in list::entries(text) {

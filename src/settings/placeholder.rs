@@ -10,16 +10,12 @@ use std::collections::HashMap;
 /// Longest chain of placeholders that refer to placeholders. Also ends cycles.
 const DEPTH_MAX: usize = 16;
 
-/// Largest size of a resolved value, in bytes. Without it, placeholders that repeat each other
-/// would grow without bound.
+/// Maximum size of a resolved value. It bounds placeholders that expand each other repeatedly.
 pub const VALUE_BYTES_MAX: usize = 64 * 1024;
 
 const OPEN: &str = "${";
 
 /// Resolves all placeholders of `text`. `find` returns the raw value of a name.
-///
-/// # Errors
-/// A placeholder is unset, circular or too large; the message is for the operator.
 pub fn resolve(text: &str, find: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     expand(text, find, 0)
 }
@@ -41,7 +37,7 @@ fn expand(
         let inside = start + OPEN.len();
         let before = &text[at..start];
         match (ends.get(&start), before.strip_suffix('\\')) {
-            // Without a closing brace it is plain text.
+            // A `${` without a closing brace is plain text.
             (None, _) => out.push_str(&text[at..inside]),
             (Some(_), Some(before)) => {
                 out.push_str(before);
@@ -98,7 +94,7 @@ fn split(inside: &str) -> (&str, Option<&str>) {
     (inside, None)
 }
 
-/// The position of each complete placeholder, and of its closing brace.
+/// Maps the start position of each complete placeholder to that of its closing brace.
 fn closing_braces(text: &str) -> HashMap<usize, usize> {
     let bytes = text.as_bytes();
     let (mut open, mut ends) = (Vec::new(), HashMap::new());
@@ -195,7 +191,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn nothing_panics(text in r"[${}:\\A-C你]{0,60}") {
+        fn resolving_arbitrary_text_never_panics(text in r"[${}:\\A-C你]{0,60}") {
             let _ = resolve(&text, &find);
         }
     }

@@ -17,7 +17,7 @@ const EXTENSIONS: [(&str, &str); 3] = [("yml", "yaml"), ("txt", "text"), ("htm",
 /// The only supported control plugin.
 const BUILT_IN: &str = "nacos";
 
-/// The warning about an unknown control plugin, which limits nothing, as in Nacos.
+/// Returns a warning if the control plugin is unknown. As in Nacos, rate limiting is then disabled.
 pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
     let (name, _) = reader.configured(&keys::CONTROL)?;
     let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);

@@ -15,7 +15,7 @@ pub enum Origin {
     Default,
     File {
         path: PathBuf,
-        /// Counted from 1; 0 stands for the whole file.
+        /// The 1-based line number; 0 means the whole file.
         line: usize,
     },
     Environment {
@@ -77,8 +77,8 @@ pub struct RawValue {
 }
 
 impl RawValue {
-    /// The name under which this value was set, without the parts that may be a secret: a value
-    /// after a wrong separator, or one that was wrapped to a line of its own.
+    /// Returns `name` for display, without the parts that may be a secret: a value after a wrong
+    /// separator, or a value that was wrapped onto its own line.
     pub fn printable(&self, name: &str) -> String {
         let is_in_key =
             |it: char| it.is_ascii_alphanumeric() || "._-[]".contains(it) || is_invisible(it);
@@ -118,18 +118,19 @@ pub struct Layers {
     assignments: Vec<Assignment>,
     /// Keys whose value a feature has read.
     active: RefCell<HashSet<&'static str>>,
-    /// For placeholders: all names as written, known or not.
+    /// Every name as written, known or not, with its source and raw value. Used to resolve
+    /// placeholders.
     names: HashMap<String, (u8, String)>,
     unknown: BTreeMap<String, RawValue>,
     /// Keys of unsupported features. They matter only if their value enables the feature.
     unsupported: BTreeMap<&'static str, (ValueType, RawValue)>,
-    /// Keys without an effect yet, whose values will be invalid once they have one.
+    /// Invalid values of keys that are accepted but have no effect yet, as `name=value`.
     pub invalid_unused: BTreeSet<String>,
     /// Lines of the file that were read as ISO-8859-1 and contain an entry.
     pub latin1_lines: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
     pub continued: Vec<usize>,
-    /// The first lines of the entries that such lines continue.
+    /// The first line of each entry that has absorbed a line in `continued`.
     joined: Vec<usize>,
 }
 
@@ -246,7 +247,7 @@ impl Layers {
             Some(value.to_owned())
         };
         for given in self.values.values() {
-            // An error is reported when the value is read.
+            // Errors are ignored here and reported when the value is read.
             _ = placeholder::resolve(&given.raw, &find);
         }
         referenced.into_inner()
@@ -304,9 +305,6 @@ impl Layers {
 
     /// The value of a key, with placeholders resolved and without surrounding blanks. `None` if it
     /// is not set or empty. `""` counts as empty, because container images write it.
-    ///
-    /// # Errors
-    /// A placeholder cannot be resolved.
     pub fn value(&self, key: &Key) -> Result<Option<(String, Origin)>, SettingError> {
         self.active.borrow_mut().insert(key.name);
         self.peek(key)
@@ -419,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn later_sources_win_and_new_names_win_within_one() {
+    fn later_sources_and_canonical_names_take_precedence() {
         let own = "nacos.server.main.port=1";
         let both = "nacos.server.main.port=1\nserver.port=2";
         let swapped = "server.port=2\nnacos.server.main.port=1";
@@ -444,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_see_the_environment_and_the_file() {
+    fn placeholders_resolve_from_environment_and_file() {
         let auth = |environment: &[(&str, &str)]| {
             let layers =
                 layers("nacos.core.auth.enabled=${NACOS_AUTH_ENABLE:false}", environment, &[]);

@@ -17,7 +17,7 @@ fn read(file: &str) -> Result<Settings, Vec<SettingError>> {
     Settings::read(&sources(file, &[]))
 }
 
-/// The text of the only error.
+/// Reads `file`, asserts that it has exactly one error, and returns the message.
 fn only_error(file: &str) -> String {
     let errors = read(file).expect_err(file);
     assert_eq!(errors.len(), 1, "{file}: {errors:?}");
@@ -181,7 +181,7 @@ fn reads_auth_switches_and_signing_key() {
     assert!(text.contains("shorter than 32 bytes") && !text.contains("c2hvcnQ"), "{text}");
 }
 
-/// As in the properties files that came with Nacos 1.2.0 to 2.2.0.
+/// The properties files of Nacos 1.2.0 to 2.2.0 contain this key.
 #[test]
 fn a_published_key_is_replaced_by_the_generated_one() {
     const PUBLISHED: &str = "SecretKey012345678901234567890123456789012345678901234567890123456789";
@@ -362,7 +362,7 @@ fn misspelt_auth_key_fails_startup() {
         "-D nacos.core.auth.enable on the command line",
     ];
     assert_eq!(origins, expected);
-    // An operator's own name, which has an effect through the placeholder.
+    // A custom key is accepted if a placeholder refers to it.
     let own = "nacos.core.auth.domain=dc=x\nnacos.core.auth.ldap.basedc=${nacos.core.auth.domain}";
     assert!(read(own).is_ok());
 }
@@ -449,7 +449,7 @@ fn parses_cpu_lists() {
 }
 
 #[test]
-fn push_delay_counts_only_when_set() {
+fn push_delay_applies_only_when_configured() {
     let delay = |file| read(file).unwrap().naming.push_delay_ms;
     assert_eq!(delay("nacos.naming.push.pushTaskDelay=500"), Some(500));
     assert_eq!(delay("nacos.naming.push.pushTaskDelay="), None);

@@ -34,8 +34,6 @@ const CONTAINS_NUL: &str =
 const INVALID_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
 const INVALID_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
 
-/// # Errors
-/// The bytes are not valid text; the message has the line number if it is known.
 pub fn decode(bytes: &[u8]) -> Result<Text, String> {
     let (encoding, order, mark) = detect_encoding(bytes);
     let bytes = &bytes[mark..];
@@ -53,9 +51,8 @@ pub fn decode(bytes: &[u8]) -> Result<Text, String> {
     }
 }
 
-/// Detects the encoding from the byte order mark. Without one, from the zero bytes beside the first
-/// character, which is an ASCII character in every settings file. The last number is the length of
-/// the mark.
+/// Detects the encoding from the byte order mark, or else from the zero bytes next to the first
+/// character, which is always ASCII. Also returns the length of the mark.
 fn detect_encoding(bytes: &[u8]) -> (Encoding, ByteOrder, usize) {
     use ByteOrder::{Big, Little};
     use Encoding::{Utf8, Utf16, Utf32};
@@ -111,7 +108,7 @@ fn lines(bytes: &[u8]) -> Text {
                 read.latin1_lines.push(number);
             }
         }
-        // The LF of a CR LF is a separate part here, but not a line of its own.
+        // The LF of a CRLF is split off separately, but does not start a new line.
         let is_second = line == b"\n" && read.text.ends_with("\r\n");
         number += usize::from(!is_second);
     }
@@ -150,9 +147,6 @@ pub fn escape_invisible(text: &str) -> String {
 }
 
 /// Reads a settings file, a key or a certificate.
-///
-/// # Errors
-/// It cannot be read, or is too large.
 pub fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;

@@ -9,7 +9,7 @@ use crate::settings::keys::{self, Key};
 use crate::settings::source::NOT_SHOWN;
 use std::path::PathBuf;
 
-/// `None`: the port uses plaintext.
+/// The TLS settings of each port. `None` means plaintext.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
     pub grpc: Option<Certificates>,

@@ -10,7 +10,8 @@ const OTHER_FORMAT: &str = "only the properties format is supported";
 const OTHER_FILE: &str = "only one properties file is read; merge them, or select it with --config";
 const PLUGIN: &str = "Java plugins are not supported";
 
-/// The files in and next to the `conf` directories, except `read`, the properties file in use.
+/// Returns the unread files in and next to the `conf` directories. `read` is the properties file in
+/// use.
 pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<Ignored> {
     let mut seen: BTreeSet<_> =
         read.and_then(|path| path.canonicalize().ok()).into_iter().collect();
@@ -48,7 +49,7 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 }
 
 fn reason(name: &str) -> Option<Reason> {
-    // Windows editors hide the extension that they append.
+    // Windows editors may append a hidden `.txt` extension.
     let name = name.strip_suffix(".txt").unwrap_or(name).to_ascii_lowercase();
     let (stem, extension) = name.rsplit_once('.')?;
     let is_spring =

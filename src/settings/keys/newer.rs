@@ -2,8 +2,8 @@
 
 use crate::settings::keys::{self, Key};
 
-/// Within one source they win over the older names, as in Nacos. Of two names for one key, the
-/// first wins.
+/// The Nacos 3.3 names and their keys. As in Nacos, they take precedence over older names in the
+/// same source. If a key has two, the first wins.
 pub const NEWER: &[(&str, &Key)] = &[
     ("nacos.plugin.auth.type", &keys::AUTH_TYPE),
     ("nacos.plugin.auth.ldap.url", &keys::LDAP_URL),

@@ -15,14 +15,14 @@ pub fn nearest(name: &str) -> Option<&'static str> {
     closest(name, used().chain(tolerated)).map(|(_, key)| key)
 }
 
-/// The key with an effect of which this name is a misspelling.
+/// Returns the supported key that `name` is a misspelling of, if any.
 pub fn misspelling_of(name: &str) -> Option<&'static str> {
     let (edits, key) = closest(name, used())?;
     let is_typo = edits <= TYPO_EDITS_MAX && relaxed(name).chars().count() >= TYPO_CHARACTERS_MIN;
     is_typo.then_some(key)
 }
 
-/// All names of keys with an effect, each with the key's own name.
+/// Returns every name and alias of the supported keys, paired with the key's canonical name.
 fn used() -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = USED.iter().flat_map(|key| {
         std::iter::once(&key.name).chain(key.aliases).map(|name| (*name, key.name))

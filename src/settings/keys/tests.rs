@@ -177,7 +177,7 @@ fn unknown_auth_keys_are_recognized() {
 }
 
 #[test]
-fn newer_names_win() {
+fn nacos_3_3_names_take_precedence_over_older_names() {
     let rank = |name| match lookup(name) {
         KeyLookup::Used { key, rank } => (key.name, rank),
         other => panic!("{name}: {other:?}"),
@@ -189,7 +189,7 @@ fn newer_names_win() {
 }
 
 #[test]
-fn value_types_validate_values() {
+fn value_types_accept_only_values_in_range() {
     let integer = ValueType::Integer { min: 1, max: 10, unit: "bytes" };
     for (value_type, value, fits) in [
         (integer, "1", true),

@@ -2,7 +2,6 @@
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueType {
-    /// `true` or `false`.
     Flag,
     Integer {
         min: u64,
@@ -37,7 +36,6 @@ impl ValueType {
         format!("invalid value; allowed: {}", self.allowed())
     }
 
-    /// Whether a value has this type and range.
     pub fn fits(self, value: &str) -> bool {
         match self {
             ValueType::Flag => flag(value).is_some(),
