@@ -1,5 +1,5 @@
-//! Commands as transactions: the rows that a command depends on are read and locked, the rules of
-//! `shards` decide, and what changes is written.
+//! Executes commands as SQL transactions: reads and locks the rows that a command depends on,
+//! evaluates it with the rules of `shards`, and writes the changes.
 
 mod accounts;
 mod batch;
@@ -21,7 +21,7 @@ use nacre_shards::durable::stored::{Evaluation, QuotaUsage, ScratchState, Stored
 /// The result of a committed transaction.
 pub struct TransactionResult {
     pub reply: CommandReply,
-    /// The changed rows of the small tables.
+    /// The changed rows of namespaces, quotas, users and roles.
     pub rows: Vec<StoredRow>,
     /// The command's configs as they are now, even if the command was rejected.
     pub entries: Vec<Entry>,
@@ -39,7 +39,7 @@ impl TransactionResult {
 pub enum WriteError {
     /// Nothing was written.
     NotWritten(SqlError),
-    /// The connection was lost during the commit.
+    /// The connection was lost during the commit, so the outcome is unknown.
     Unknown(String),
 }
 
@@ -193,7 +193,7 @@ fn set_capacity(
     command: &Command<'_>,
     draft: &CapacityDraft<'_>,
 ) -> Result<TransactionResult, SqlError> {
-    // Nacos keeps the quota of the default namespace under the name that it was given.
+    // Nacos stores the default namespace's quota under whichever name the request used.
     let existing = capacities(session, Tenants { both: false })?;
     let is_target = |row: &StoredRow| {
         matches!(row, StoredRow::Capacity { scope, id, .. }
@@ -216,8 +216,8 @@ fn set_capacity(
     Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
-/// Deletes a bounded number of the oldest history rows before `before_ms`. Returns whether there
-/// may be more.
+/// Deletes up to `SWEPT_ROWS` history rows older than `before_ms`. Returns true if there may be
+/// more.
 pub fn sweep(session: &mut dyn Session, before_ms: u64) -> Result<bool, SqlError> {
     let rows = session.read(sql::OLDEST_HISTORY, &[SWEPT_ROWS.into()])?;
     let read = |mut row: Row| (row.number(), row.number());

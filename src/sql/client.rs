@@ -41,7 +41,7 @@ pub struct Counters {
     pub rejected_unavailable: Cell<u64>,
     /// Commands rejected because they waited too long for a lock or in the queue.
     pub rejected_timeout: Cell<u64>,
-    /// Times that the connection was lost.
+    /// The number of lost connections.
     pub lost: Cell<u64>,
 }
 
@@ -62,7 +62,7 @@ impl fmt::Display for Status {
     }
 }
 
-/// The external database, on the Raft core.
+/// The Raft core's handle to the external database.
 pub struct Database {
     channels: DatabaseChannels,
     woken: Pollable<OwnedFd>,
@@ -137,15 +137,16 @@ impl Database {
         }
     }
 
-    /// Processes the received reports. Rows are published and notified before their writers get a
-    /// reply.
+    /// Processes the received reports and returns their number. Changed rows are published, and
+    /// listeners notified, before the writers get their replies.
     fn drain_reports(&self) -> usize {
         let (mut count, mut replies, mut is_changed) = (0, Vec::new(), false);
         while let Ok(report) = self.channels.reports.try_recv() {
             count += 1;
             match report {
                 Report::Begin => {
-                    // The signing key comes from the log, which does not send it again.
+                    // Keep the signing key: it comes from the Raft log, which does not send it
+                    // again.
                     let mut state = self.state.borrow_mut();
                     let identities = state.identities().clone();
                     state.clear();
@@ -163,7 +164,7 @@ impl Database {
                 Report::Problems(problems) => self.set_problems(problems),
             }
         }
-        // Readers see nothing before everything was read.
+        // Publish nothing until the initial load is complete.
         if is_changed && self.is_loaded.get() {
             self.publish();
         }
@@ -261,10 +262,7 @@ impl Database {
         self.problems.borrow().count
     }
 
-    /// Waits until everything was read. Returns false if the node stops before.
-    ///
-    /// # Errors
-    /// The database is unusable, or was unreachable until the timeout.
+    /// Waits for the initial load. Returns false if the node stops first.
     pub async fn ready(&self, timeout: Duration) -> Result<bool, ReadyError> {
         let decided = poll_fn(|cx| {
             if self.is_loaded.get() {
@@ -297,7 +295,7 @@ impl Database {
         Ok(is_loaded)
     }
 
-    /// Ends [`Database::ready`]: the node stops.
+    /// Makes [`Database::ready`] return, because the node is stopping.
     pub fn stop(&self) {
         self.is_stopping.set(true);
         self.waiters.borrow_mut().wake();

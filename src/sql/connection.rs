@@ -8,7 +8,7 @@ use super::target::Target;
 pub struct Connection {
     pub session: Box<dyn Session>,
     pub is_writable: bool,
-    /// The server, for messages.
+    /// A description of the server, for messages.
     pub target: String,
     /// The features that an older Nacos schema cannot store.
     pub unsupported: Option<String>,
@@ -16,7 +16,7 @@ pub struct Connection {
     pub zone_lead_s: i32,
 }
 
-/// A session, and the seconds by which the URL's time zone is ahead of the server's.
+/// Opens a session. Also returns the seconds by which the URL's time zone is ahead of the server's.
 #[cfg(feature = "drivers")]
 fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
     use super::target::Platform;

@@ -10,7 +10,7 @@ use super::statements as sql;
 use nacre_shards::durable::stored::StoredRow;
 use std::time::Instant;
 
-/// Which tables of accounts have rows.
+/// Records which account tables have rows, and whether an administrator exists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Occupancy {
     users: bool,
@@ -43,17 +43,18 @@ impl Occupancy {
     }
 }
 
-/// The grace period of emptied tables.
+/// Tracks the grace period during which the rows of emptied account tables are still served.
 #[derive(Debug, Default)]
 pub struct EmptiedTables {
-    /// The incarnations of the tables whose rows are served, and when they were read.
+    /// The incarnations (IDs that change when a table is recreated) of the tables being served, and
+    /// when they were read.
     incarnations: Option<(Vec<u64>, Instant)>,
-    /// The state of the tables during a suspected restore, and since when they have it.
+    /// The occupancy of the tables during a suspected restore, and when it was first seen.
     suspect: Option<(Occupancy, Instant)>,
 }
 
 impl EmptiedTables {
-    /// Whether rows that have vanished are still served.
+    /// Returns true while vanished rows are still served because a restore is suspected.
     pub fn awaits_restore(&self) -> bool {
         self.suspect.is_some()
     }
@@ -69,8 +70,8 @@ impl EmptiedTables {
         is_due.then(|| incarnations(session)).transpose()
     }
 
-    /// Whether to keep serving the old rows although the tables now have the occupancy `current`.
-    /// `may_restore`: there is other evidence of a restore.
+    /// Returns true if the old rows should still be served although the tables now have the
+    /// occupancy `current`. `may_restore` is true if there is other evidence of a restore.
     pub fn keeps_rows(
         &mut self,
         session: &mut dyn Session,
@@ -84,7 +85,8 @@ impl EmptiedTables {
                 || (served.administrator && !current.roles)
                 || self.were_recreated(session)?);
         if is_suspect {
-            // A restore empties one table after the other, and each has the whole period.
+            // A restore empties the tables one by one, so each change of occupancy restarts the
+            // grace period.
             let since = self.suspect.filter(|(state, _)| *state == current).map_or(now, |it| it.1);
             self.suspect = Some((current, since));
             if now - since < RESTORE_GRACE {
@@ -98,7 +100,8 @@ impl EmptiedTables {
         Ok(false)
     }
 
-    /// True also if the server does not report incarnations.
+    /// Returns true if the account tables were recreated, or if the server does not report
+    /// incarnations.
     fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, SqlError> {
         let current = incarnations(session)?;
         let is_unknown = current.is_empty() || current.contains(&0);
@@ -107,7 +110,7 @@ impl EmptiedTables {
     }
 }
 
-/// Empty if the server rejects the query.
+/// Reads the incarnations of the account tables; empty if the server rejects the query.
 fn incarnations(session: &mut dyn Session) -> Result<Vec<u64>, SqlError> {
     match session.read(sql::ACCOUNT_TABLES, &[]) {
         Ok(mut rows) => Ok(rows.iter_mut().map(Row::number).collect()),

@@ -14,7 +14,7 @@ use nacre_shards::durable::stored::{StoredRow, sorted};
 use nacre_shards::key::ConfigKey;
 use std::collections::BTreeSet;
 
-/// Our times are rounded up to the next second.
+/// Tolerance for comparing times, because this server rounds them up to the next second.
 const ROUNDING_MS: u64 = 1_000;
 
 /// The rows of one config, under all names of its namespace.
@@ -24,7 +24,8 @@ pub struct Entry {
     pub grays: Vec<ConfigRow<Gray>>,
     /// Gray variants that cannot be served.
     pub invalid_grays: Vec<RowMark>,
-    /// The name under which a user last changed the formal config. Read only if the rows differ.
+    /// The namespace name under which a user last changed the formal config. Read only if the rows
+    /// differ.
     last_tenant: Option<String>,
     /// The rows that are not served; see [`leftover`].
     pub leftovers: Vec<Slot>,
@@ -39,7 +40,7 @@ pub struct Slot {
     pub id: u64,
 }
 
-/// The values that select a config.
+/// Returns the statement parameters that select a config under both names of its namespace.
 pub fn key_values(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
     let name = key.name();
     let [one, other] = tenants.names(name.namespace);
@@ -136,7 +137,8 @@ impl Entry {
         Ok(entries)
     }
 
-    /// Whether two servers have written different contents, neither as a copy.
+    /// Returns true if two rows that are not copies have different contents, so that history must
+    /// decide.
     pub fn needs_history(&self) -> bool {
         let originals = || self.formals.iter().map(|row| &row.origin).filter(|row| !row.is_copy);
         originals().any(|one| originals().any(|other| one.md5 != other.md5))
@@ -171,7 +173,7 @@ impl Entry {
             .collect()
     }
 
-    /// Whether only history can tell if all rows are served.
+    /// Returns true if a row may be a leftover, which only history can decide.
     pub fn may_have_leftovers(&self, tenants: Tenants) -> bool {
         !self.candidates(tenants).is_empty()
     }
@@ -224,7 +226,7 @@ impl Entry {
     }
 }
 
-/// The row to serve, and whether an edit of the other row is hidden by it.
+/// Returns the row to serve, and whether it hides an edit of the other row.
 fn choose<'a, T>(
     rows: impl Iterator<Item = &'a ConfigRow<T>> + Clone,
     last_tenant: Option<&str>,
@@ -241,14 +243,14 @@ fn choose<'a, T>(
     Some((if is_named { named } else { empty }, is_conflict))
 }
 
-/// Whether the row under `public` is served rather than the one under `''`, and whether that hides
-/// an edit. `last_tenant`: the name under which history has the last change.
+/// Returns whether to serve the row under `public` rather than the one under `''`, and whether that
+/// hides an edit. `last_tenant` is the name under which history has the last change.
 fn decide(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, bool) {
     let differ = named.md5 != empty.md5;
     let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
     if named.is_copy == empty.is_copy {
-        // We write the row under the empty name as a copy. If it is not one, Nacos 2 has written it
-        // since.
+        // This server always writes the `''` row as a copy. If it is not a copy, Nacos 2 has
+        // written it since.
         let by_time = named.modified_ms > empty.modified_ms + ROUNDING_MS;
         let is_named = last_tenant.map_or(by_time, |tenant| !tenant.is_empty());
         return (is_named, differ && is_edited(if is_named { empty } else { named }));
@@ -259,7 +261,8 @@ fn decide(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, b
         copy.baseline.clone().or(copy.stored_md5.filter(|_| is_edited(copy)).map(baseline));
     let (copy_changed, original_changed) = match copied {
         Some(copied) => (baseline(copy.md5) != copied, baseline(original.md5) != copied),
-        // Without a baseline: a copy under the empty name is written together with its original.
+        // Without a baseline, compare times: a copy under `''` is written together with its
+        // original.
         None => {
             let is_later = copy.modified_ms > original.modified_ms + ROUNDING_MS;
             (empty.is_copy && is_later && !is_edited(original), false)

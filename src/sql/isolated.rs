@@ -3,10 +3,7 @@
 use super::session::{Row, Session, SqlError, Value};
 use nacre_runtime::panic;
 
-/// Runs a call of a database client. A panic fails only this call.
-///
-/// # Errors
-/// The call's error, or [`SqlError::ConnectionLost`] after a panic.
+/// Calls the database client. A panic fails only this call, with [`SqlError::ConnectionLost`].
 pub fn isolate<T>(call: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
     panic::isolate("database", call)
         .map_err(|panicked| SqlError::ConnectionLost(panicked.to_string()))?
@@ -29,7 +26,8 @@ impl IsolatedSession {
         let result = isolate(|| call(session));
         if matches!(result, Err(SqlError::ConnectionLost(_))) {
             let session = self.0.take();
-            // The panic hook logs a second panic, and the call has failed already.
+            // Ignore a panic during the drop: the panic hook logs it, and the call has already
+            // failed.
             let _ = panic::isolate("database", || drop(session));
         }
         result

@@ -45,11 +45,11 @@ impl JdbcOptions {
             (Platform::MySql, "verifyservercertificate") => self.is_verified = Some(flag()?),
             (Platform::MySql, "trustcertificatekeystoreurl" | "serversslcert") => {
                 let path = value.strip_prefix("file:").unwrap_or(value);
-                // Also written file:///path.
+                // The URL may also be written as `file:///path`.
                 let path = path.strip_prefix("//").unwrap_or(path);
                 self.ca_file = Some(path.into()).filter(|_| !path.is_empty());
             }
-            // Without a value it means yes.
+            // `ssl` without a value means true.
             (Platform::PostgreSql, "ssl") => self.use_tls = Some(value.is_empty() || flag()?),
             (Platform::PostgreSql, "sslrootcert") => {
                 self.ca_file = Some(value.into()).filter(|_| !value.is_empty());
@@ -82,7 +82,8 @@ impl JdbcOptions {
                 Encryption::Preferred
             }
             (Platform::MySql, _) => match (self.is_verified, &self.ca_file) {
-                // The certificates that MySQL makes for itself name no host.
+                // Skip the host name check: the certificates that MySQL generates for itself name
+                // no host.
                 (Some(true), Some(_)) => Encryption::Verified(VerifyMode::Ca),
                 (Some(true), None) => Encryption::Verified(VerifyMode::Full),
                 _ => Encryption::Any,

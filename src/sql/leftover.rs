@@ -6,7 +6,8 @@
 
 use super::rows::Origin;
 
-/// History is kept for at least a day, and time zones differ from UTC by at most 14 hours.
+/// The age beyond which a row's history may have expired. History is kept for at least a day, and
+/// time zones differ from UTC by at most 14 hours.
 const HISTORY_EXPIRED_MS: u64 = 15 * 3_600_000;
 
 /// A row of history.
@@ -18,14 +19,15 @@ pub struct Change {
     pub is_copy: bool,
 }
 
-/// Whether a row without a counterpart needs [`is_leftover`]. Nacos 2 serves its own rows, and an
-/// SQL edit shows that the row is in use.
+/// Returns true if a row without a counterpart must be checked with [`is_leftover`]. Rows written
+/// by Nacos 2 are exempt, because it serves them, and so are rows edited in SQL, which are
+/// evidently in use.
 pub fn is_candidate(row: &Origin) -> bool {
     (row.is_copy || !row.tenant.is_empty()) && row.stored_md5 == Some(row.md5)
 }
 
-/// Whether the last change by a user deleted the row's counterpart, and the row existed by then.
-/// `changes` are those of the same variant, newest first.
+/// Returns true if the last change by a user deleted the row's counterpart, and the row already
+/// existed then. `changes` are those of the same variant, newest first.
 pub fn is_leftover<'a>(
     row: &Origin,
     mut changes: impl Iterator<Item = &'a Change> + Clone,
@@ -37,7 +39,8 @@ pub fn is_leftover<'a>(
     match changes.find(|change| change.tenant == row.tenant) {
         // A row that exists after its own deletion was restored.
         Some(own) => !own.is_deletion,
-        // Copies have no history. Another row was inserted in SQL, unless its history has expired.
+        // A row without history is a leftover if it is a copy or its history has expired. Otherwise
+        // it was inserted in SQL.
         None => row.is_copy || row.modified_ms + HISTORY_EXPIRED_MS < deletion.time_ms,
     }
 }

@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 /// A table or column that a later version added.
 struct SchemaAddition {
     table: &'static str,
-    /// Empty: the whole table.
+    /// The added column; empty if the whole table was added.
     column: &'static str,
     /// The feature that cannot be stored without it.
     feature: &'static str,
-    /// Non-empty values may be omitted.
+    /// If true, non-empty values are dropped instead of rejected.
     is_optional: bool,
 }
 
@@ -102,7 +102,7 @@ impl Tables {
 
     fn missing(&self) -> Vec<&'static SchemaAddition> {
         let all = ADDITIONS.iter();
-        // A missing table counts as a whole.
+        // Report a missing table once, not each of its columns.
         let is_relevant =
             |addition: &&SchemaAddition| addition.column.is_empty() || self.has(addition.table, "");
         all.filter(is_relevant)
@@ -118,8 +118,8 @@ enum AdaptedStatement {
     MissingTable(&'static str),
     Sent {
         text: String,
-        /// The indices of the omitted values, in order, each with the feature that it needs if it
-        /// must be empty.
+        /// The indices of the omitted values, in order. A value that must be empty comes with the
+        /// feature to name in the error.
         omitted: Vec<(usize, Option<&'static str>)>,
     },
 }
@@ -144,7 +144,8 @@ pub fn adapt(
     ))
 }
 
-/// What the tables cannot store now. Tables appear during an upgrade or a restore.
+/// Re-reads the schema and returns the features that it cannot store. Tables may appear during an
+/// upgrade or a restore.
 pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>, SqlError> {
     Ok(Tables::read(session)?.unsupported_features())
 }
@@ -251,8 +252,8 @@ fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
 
 const GRAYS: &str = "config_info_gray";
 
-/// The rows of the old tables as those of `config_info_gray`, with the columns that this statement
-/// names. `None`: there are no such tables either.
+/// Builds a subquery that presents the legacy tables as `config_info_gray`, with the columns that
+/// `statement` uses; `None` if they do not exist either.
 fn old_grays(statement: &str, tables: &Tables) -> Option<String> {
     let existing = OLD_GRAYS.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
     let selects = existing.map(|(at, (table, name, rule))| {
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_columns_are_left_out() {
+    fn missing_columns_are_omitted_from_statements() {
         let (text, omitted) = sent(sql::SET_CONFIG);
         assert!(!text.contains("encrypted_data_key"), "{text}");
         assert!(text.ends_with("c_schema = ? WHERE id = ?"), "{text}");

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-/// Commands and queries that wait for the database; further ones are rejected as busy.
+/// Maximum queued commands and queries. Further ones are rejected as busy.
 pub const JOBS_MAX: usize = 4_096;
 
-/// Bytes of the commands that wait.
+/// Maximum total size of the queued commands.
 pub const JOB_BYTES_MAX: usize = 64 << 20;
 
-/// Results that wait for the core. The thread pauses when there are more.
+/// Maximum reports queued for the core. The database thread blocks at this limit.
 pub const REPORTS_MAX: usize = 256;
 
-/// Attempts of a transaction that conflicts with others.
+/// Maximum attempts of a transaction that conflicts with others.
 pub const TRIES_MAX: u32 = 5;
 
 /// A job that could not start for this long is rejected, so that no write is applied long after its
@@ -21,14 +21,15 @@ pub const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The shortest pause between two polls for changes.
 pub const POLL_PAUSE_MIN: Duration = Duration::from_millis(200);
 
-/// A pause is this many times as long as a typical poll, so that a slow database has time for
-/// writes.
+/// The pause between polls, as a multiple of a typical poll's duration, so that a slow database has
+/// time for writes.
 pub const PAUSE_PER_POLL: u32 = 4;
 
 /// The longest pause between two polls.
 pub const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How long a poll reads changed configs. Jobs run before the next poll continues.
+/// Maximum time that one poll spends reading changed configs. Queued jobs run before the next poll
+/// continues.
 pub const READ_TIME_PER_POLL: Duration = Duration::from_millis(250);
 
 /// Changed configs that are read with one statement.
@@ -43,10 +44,10 @@ pub const CLOCK_SKEW_MAX_S: u64 = 10;
 /// If at least this many rows and most of a page vanish without history, a restore may be running.
 pub const MASS_DELETION_ROWS: usize = 10;
 
-/// How long data is still served that has vanished during a suspected restore.
+/// How long vanished rows are still served during a suspected restore.
 pub const RESTORE_GRACE: Duration = Duration::from_secs(30);
 
-/// Problems that are logged and listed by name; all are counted.
+/// Maximum problems that are logged and listed individually. All are counted.
 pub const PROBLEMS_LISTED_MAX: usize = 20;
 
 /// Pause between connection attempts.
@@ -55,30 +56,30 @@ pub const CONNECT_EVERY: Duration = Duration::from_secs(1);
 /// Interval of searching for a writable server while there is none.
 pub const FIND_WRITABLE_EVERY: Duration = Duration::from_secs(2);
 
-/// Rows compared by one statement. They have no contents.
+/// Maximum rows compared per statement. Their contents are not fetched.
 pub const MARKS_PER_PAGE: u64 = 1_000;
 
-/// Bytes of contents of which the database computes checksums for one statement, as far as their
-/// sizes are known.
+/// Maximum content bytes that the database checksums per statement, based on the known row sizes.
 pub const MARKED_BYTES_PER_PAGE: u64 = 4 << 20;
 
-/// Configs read by one statement at the start, with their contents.
+/// Configs read per statement at startup, including their contents.
 pub const CONFIGS_PER_PAGE: u64 = 100;
 
-/// Rows of history that are read again, because writers that began earlier may commit later.
+/// The number of recent history rows that each poll reads again, because transactions may commit
+/// out of id order.
 pub const HISTORY_OVERLAP: u64 = 100;
 
 /// If history grows by more rows between two polls, the tables are compared instead.
 pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
 
-/// Rows of history searched at startup for configs that were deleted under only one of two names,
-/// in all and by one statement.
+/// Total history rows searched at startup for configs that were deleted under only one of two
+/// names, in pages of `REMOVALS_PER_PAGE`.
 pub const REMOVALS_SEARCHED: u64 = 1_000_000;
 pub const REMOVALS_PER_PAGE: usize = 10_000;
 
 /// Rows of history searched for the latest changes of a namespace.
 pub const HISTORY_SEARCHED_MAX: u64 = 50_000;
 
-/// Rows of history dropped by one transaction, and transactions of one sweep.
+/// History rows deleted per transaction. One sweep runs up to `SWEEPS_MAX` transactions.
 pub const SWEPT_ROWS: u64 = 1_000;
 pub const SWEEPS_MAX: u32 = 100;

@@ -27,13 +27,14 @@ const PACKET_OVERHEAD_BYTES: usize = 512;
 
 /// Session settings that differ from the server's defaults.
 const SESSION_SETUP: [&str; 4] = [
-    // The shortest lock timeout there is. Other jobs run before the statement is retried.
+    // Use the shortest possible lock timeout, so that other jobs run before the statement is
+    // retried.
     "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
-    // Two nodes that insert different configs do not lock each other out.
+    // With this level, two nodes that insert different configs do not block each other.
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     // A value that does not fit is rejected, never truncated.
     "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')",
-    // All tags of a config come as one text.
+    // `GROUP_CONCAT` must not truncate the tags of a config.
     "SET SESSION group_concat_max_len = 1048576",
 ];
 
@@ -108,7 +109,7 @@ impl MySql {
             mysql::Value::Bytes(bytes) => bytes.len(),
             _ => 0,
         };
-        // The server would close the connection.
+        // Reject an oversized packet here, because the server would close the connection.
         if sent.iter().map(length).sum::<usize>() + PACKET_OVERHEAD_BYTES > self.packet_bytes {
             return Err(SqlError::Rejected("the statement exceeds max_allowed_packet".to_owned()));
         }
@@ -154,7 +155,7 @@ impl Session for MySql {
     }
 
     fn is_writable(&mut self) -> Result<bool, SqlError> {
-        // A number up to MariaDB 11, a word from MariaDB 12 on.
+        // `read_only` is a number up to MariaDB 11, and `ON` or `OFF` from MariaDB 12.
         let read_only = self.scalar("SELECT @@global.read_only")?.text();
         Ok(read_only == "0" || read_only.eq_ignore_ascii_case("OFF"))
     }
@@ -199,7 +200,7 @@ fn is_unreachable(error: &Error) -> bool {
     matches!(error, Error::DriverError(CouldNotConnect(_) | ConnectTimeout))
 }
 
-/// The driver also trusts public CAs, in addition to those of the file.
+/// Builds the TLS options. The driver trusts public CAs in addition to those of the CA file.
 fn tls(target: &Target) -> Result<Option<SslOpts>, SqlError> {
     let any_host = SslOpts::default().with_danger_skip_domain_validation(true);
     let tls = match target.encryption {
@@ -292,7 +293,7 @@ fn value(received: mysql::Value) -> Value {
         mysql::Value::Int(number) => Value::Number(number),
         mysql::Value::UInt(number) => Value::Number(i64::try_from(number).unwrap_or(i64::MAX)),
         mysql::Value::Bytes(bytes) => bytes.into(),
-        // No statement asks for a column of these types.
+        // No statement selects a column of any other type.
         other => Value::Text(other.as_sql(true)),
     }
 }

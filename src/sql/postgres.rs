@@ -45,7 +45,8 @@ impl Driver {
         Ok(Self { runtime: Some(runtime), timeout })
     }
 
-    /// After a timeout the connection is in an unknown state, so it counts as lost.
+    /// Runs a call with a timeout. A timeout leaves the connection in an unknown state, so it is
+    /// reported as lost.
     fn with_timeout<T>(
         &self,
         timeout: Duration,
@@ -87,7 +88,7 @@ impl Driver {
 }
 
 impl Drop for Driver {
-    /// Does not wait for a DNS lookup that has timed out.
+    /// Shuts down the runtime without waiting for a DNS lookup that has timed out.
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -122,7 +123,7 @@ impl Postgres {
                 connected = config.ssl_mode(SslMode::Disable).connect(tls).await;
             }
             let (client, connection) = connected.map_err(|error| classify_error(&error))?;
-            // If it fails, the client's calls fail.
+            // An error of the connection task surfaces in the client's calls.
             tokio::spawn(connection);
             Ok(client)
         };
@@ -202,7 +203,7 @@ impl Session for Postgres {
     }
 
     fn is_writable(&mut self) -> Result<bool, SqlError> {
-        // On in a standby, and with `default_transaction_read_only`.
+        // `transaction_read_only` is on in a standby, and with `default_transaction_read_only`.
         let mut rows = self.read("SELECT current_setting('transaction_read_only')", &[])?;
         Ok(rows.first_mut().is_some_and(|row| row.text() == "off"))
     }
@@ -218,7 +219,7 @@ fn translated(statement: &str) -> String {
     let text = text.replace("HERE()", "table_schema = ANY(current_schemas(false))");
     let text = with_tags(&text, "string_agg(tag_name, ',' ORDER BY nid)");
     let text = with_times(&text, |column| {
-        // The column has no zone: its times are in the session's, as NOW() wrote them.
+        // The column has no time zone. Its values are in the session's zone, as `NOW()` wrote them.
         let ms =
             format!("CAST(EXTRACT(EPOCH FROM CAST({column} AS timestamptz)) * 1000 AS bigint)");
         format!("CASE WHEN isfinite({column}) THEN {ms} END")
@@ -293,7 +294,7 @@ fn classify_error(error: &tokio_postgres::Error) -> SqlError {
         if is_tls_error(error) {
             return SqlError::Setup(reason);
         }
-        // Values that cannot be sent were not sent; the connection is as before.
+        // A serialization error occurs before anything is sent, so the connection is still usable.
         return match error.is_closed() || !reason.starts_with("error serializing") {
             true => SqlError::ConnectionLost(reason),
             false => SqlError::Rejected(reason),

@@ -11,14 +11,14 @@ use nacre_shards::key::ConfigKey;
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
-/// A request of the core.
+/// A request from the Raft core to the database thread.
 #[derive(Debug)]
 pub enum Job {
     Change { ticket: u64, command: Bytes },
     Query { ticket: u64, query: StateQuery },
 }
 
-/// Jobs with the same subject run in order.
+/// The ordering key of a job. Jobs with the same subject run in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Subject {
     Config(ConfigKey),
@@ -56,7 +56,7 @@ pub struct Pending {
 #[derive(Debug, Default)]
 pub struct Queue {
     jobs: VecDeque<Pending>,
-    /// When the subjects that met a lock may be retried.
+    /// The retry time of each subject whose job hit a lock.
     retry_at: HashMap<Subject, Instant>,
 }
 
@@ -65,7 +65,8 @@ impl Queue {
         self.jobs.push_back(Pending { subject: job.subject(), job, received: now });
     }
 
-    /// When [`Queue::pop`] returns a job; `None` if the queue is empty.
+    /// Returns the earliest time at which [`Queue::pop`] yields a job; `None` if the queue is
+    /// empty.
     pub fn ready_at(&self, now: Instant) -> Option<Instant> {
         if self.jobs.iter().any(|pending| !self.retry_at.contains_key(&pending.subject)) {
             return Some(now);
@@ -80,8 +81,8 @@ impl Queue {
         self.jobs.remove(at)
     }
 
-    /// Moves a job that met a lock, and the others of its subject, to the end of the queue. Returns
-    /// those that would be older than `timeout` at the retry.
+    /// Moves a job that hit a lock, and the other jobs of its subject, to the end of the queue.
+    /// Removes and returns those that would be older than `timeout` at the retry.
     pub fn defer(&mut self, locked: Pending, retry_at: Instant, timeout: Duration) -> Vec<Job> {
         let subject = locked.subject.clone();
         self.jobs.push_front(locked);
@@ -109,7 +110,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods)] // Any instant will do.
-    fn locked_jobs_keep_their_order_and_let_others_pass() {
+    fn deferred_jobs_keep_their_order_without_blocking_others() {
         let (start, mut queue) = (Instant::now(), Queue::default());
         let at = |seconds| start + Duration::from_secs(seconds);
         let timeout = Duration::from_secs(3);

@@ -9,8 +9,8 @@ use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use serde_json::{Map, Value as Json};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The author of the copies of configs between the two names of the default namespace. Nacos
-/// recognizes copies by this name.
+/// The author of a row that copies a config to the default namespace's other name. Nacos recognizes
+/// copies by this author.
 pub const COPIER: &str = "nacos_namespace_migrate";
 
 /// The names of namespaces in the tables. The default one is `''` for Nacos 2 and `public` for
@@ -21,7 +21,7 @@ pub struct Tenants {
 }
 
 impl Tenants {
-    /// The names of a namespace: two, or one twice.
+    /// Returns both table names of a namespace. A namespace with a single name has it twice.
     pub fn names<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
@@ -39,7 +39,8 @@ impl Tenants {
         }
     }
 
-    /// The config that a row is about.
+    /// Returns the config key of a row; `None` if its name is invalid or its namespace is not
+    /// served.
     pub fn key(&self, data_id: &str, group: &str, tenant: &str) -> Option<ConfigKey> {
         let name = ConfigName { data_id, group, namespace: self.namespace(tenant)? };
         ConfigKey::new(name).ok()
@@ -55,8 +56,8 @@ pub fn author(user: &str) -> &str {
 /// The prefix of a copy's `src_ip`, which records its baseline.
 const BASELINE_PREFIX: &str = "md5:";
 
-/// The `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written. It shows
-/// later which of them was edited. It has 20 characters, the column's width in Nacos 1.
+/// Returns the `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written,
+/// which later shows which row was edited. Its 20 characters fit the column in Nacos 1.
 pub fn baseline(md5: Md5) -> String {
     format!("{BASELINE_PREFIX}{}", &md5.to_hex()[..16])
 }
@@ -68,9 +69,9 @@ pub struct RowMark {
     /// A hash of all columns that are served, with a checksum in place of the content.
     pub fingerprint: u64,
     pub content_bytes: u64,
-    /// `None`: the row belongs to no config that is served.
+    /// The row's config; `None` if the row is not served.
     pub key: Option<ConfigKey>,
-    /// What is wrong with the row.
+    /// A description of the row's defect, if it has one.
     pub problem: Option<String>,
 }
 
@@ -140,7 +141,7 @@ struct Common {
 }
 
 impl Common {
-    /// Also returns the columns that only this table has.
+    /// Reads the common columns, and also returns the `N` columns specific to the table.
     fn read<const N: usize>(mut row: Row, tenants: Tenants) -> (Self, [String; N]) {
         let (mark, tenant) = RowMark::read(&mut row, tenants);
         let (stored_md5, created_ms, modified_ms) = (row.text(), row.number(), row.number());
@@ -198,7 +199,8 @@ pub fn config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
 }
 
 /// # Errors
-/// Its rule is invalid or of an unsupported type. The mark has the problem.
+/// Parses a row of `config_info_gray`. If its rule is invalid or unsupported, returns the mark with
+/// the problem set.
 pub fn gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark> {
     let (common, [name, rule]) = Common::read(row, tenants);
     let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
@@ -230,7 +232,7 @@ fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
     Some((kind, expression, priority.unwrap_or(kind.priority())))
 }
 
-/// The column `gray_rule`.
+/// Encodes a rule as the JSON of the `gray_rule` column.
 pub fn rule_text(rule: Rule<'_>) -> String {
     let mut json = Map::new();
     json.insert("type".to_owned(), rule.kind.name().into());
@@ -247,7 +249,7 @@ const EXTRAS: [&str; 7] =
 /// The member of `ext_info` with the comment on a publish. Nacos does not use it.
 const COMMENT: &str = "comment";
 
-/// The column `ext_info` of a row of history.
+/// Encodes the `ext_info` column of a history row.
 pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>, comment: &str) -> String {
     let mut json = Map::new();
     if !comment.is_empty() {
@@ -303,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_and_extras_are_read_as_written() {
+    fn gray_rules_and_ext_info_round_trip() {
         let rule = Rule { kind: RuleKind::Tag, expression: "a\"b", priority: 7 };
         let details = Details { tags: "x,y", source_user: "me", ..Details::default() };
         let (texts, none) = read_extras(&extras(&details, None, ""));

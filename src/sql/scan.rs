@@ -25,7 +25,7 @@ pub struct Scan {
     statement: Statement,
     recorded: BTreeMap<u64, RecordedRow>,
     problems: BTreeMap<u64, String>,
-    /// Since when rows are missing that a restore may bring back.
+    /// The ids of vanished rows that a restore may bring back, and when each went missing.
     missing: HashMap<u64, Instant>,
     /// The last id that was compared; 0 starts a new pass.
     cursor: u64,
@@ -49,7 +49,6 @@ impl Scan {
         self.is_urgent = true;
     }
 
-    /// Whether a row is as it was recorded.
     pub fn is_unchanged(&self, mark: &RowMark) -> bool {
         self.recorded.get(&mark.id).is_some_and(|known| known.fingerprint == mark.fingerprint)
     }
@@ -58,7 +57,7 @@ impl Scan {
         self.is_urgent
     }
 
-    /// Whether rows that have vanished are still served.
+    /// Returns true while vanished rows are still served because a restore is suspected.
     pub fn awaits_restore(&self) -> bool {
         !self.missing.is_empty()
     }
@@ -107,12 +106,12 @@ impl Scan {
                 return rows;
             }
         }
-        // New rows, of unknown size.
+        // Allow for new rows, whose sizes are unknown.
         rows + CONFIGS_PER_PAGE
     }
 
-    /// Compares the next page, and adds the configs whose rows are new, changed or gone.
-    /// `may_restore`: a table was missing recently.
+    /// Compares the next page, and adds the configs with new, changed or deleted rows to `changed`.
+    /// `may_restore` is true if a table was missing recently.
     pub fn compare(
         &mut self,
         session: &mut dyn Session,

@@ -27,7 +27,7 @@ impl From<&str> for Value {
 }
 
 impl From<u64> for Value {
-    /// Ids and numbers of all tables are below 2^63.
+    /// Saturates, which is harmless: all ids and numbers in the tables are below 2^63.
     fn from(number: u64) -> Self {
         Value::Number(i64::try_from(number).unwrap_or(i64::MAX))
     }

@@ -6,7 +6,7 @@
 
 use super::session::Statement;
 
-/// Replaces each `MS(column)`.
+/// Replaces each `MS(column)` with the dialect's expression for the column in Unix milliseconds.
 pub fn with_times(statement: &str, time: impl Fn(&str) -> String) -> String {
     let mut parts = statement.split("MS(");
     let mut text = parts.next().unwrap_or_default().to_owned();
@@ -30,11 +30,10 @@ pub fn with_tags(statement: &str, joined: &str) -> String {
 pub const COLUMNS: Statement =
     "SELECT table_name, column_name FROM information_schema.columns WHERE HERE()";
 
-/// Changes when a table of accounts is dropped and created again.
+/// Selects values that change when an account table is dropped and recreated.
 pub const ACCOUNT_TABLES: Statement = "SELECT INCARNATION() FROM information_schema.tables \
     WHERE HERE() AND table_name IN ('users', 'roles', 'permissions') ORDER BY table_name";
 
-/// The database server's clock.
 pub const CLOCK: Statement = "SELECT CLOCK()";
 
 /// Selects one config under both names of its namespace.
@@ -66,10 +65,10 @@ pub const CONFIG: Statement = config!("content FROM config_info WHERE ", named!(
 pub const CONFIG_LOCKED: Statement =
     config!("content FROM config_info WHERE ", named!(), " FOR UPDATE");
 
-/// The next configs by id.
+/// Selects the next page of configs, ordered by id.
 pub const CONFIGS: Statement = config!("content FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
-/// The next configs by id, without contents.
+/// Like [`CONFIGS`], without the contents.
 pub const CONFIG_MARKS: Statement = config!("'' FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
 pub const CONFIG_COUNTS: Statement = "SELECT COUNT(*), \
@@ -81,7 +80,8 @@ pub const ADD_CONFIG: Statement = "INSERT INTO config_info (data_id, group_id, t
     type, c_schema, encrypted_data_key) \
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?, ?, ?, ?, ?, ?) RETURNING id";
 
-/// The time never goes back: Nacos ignores a row that is older than the one in its cache.
+/// Updates a config. `gmt_modified` never decreases, because Nacos ignores a row that is older than
+/// its cached one.
 pub const SET_CONFIG: Statement = "UPDATE config_info SET app_name = ?, content = ?, md5 = ?, \
     src_ip = ?, src_user = ?, \
     gmt_modified = CASE WHEN gmt_modified > SOON() THEN gmt_modified ELSE SOON() END, \
@@ -111,7 +111,7 @@ pub const MARKS_OF_CONFIG: [Statement; 2] = [
     gray!("'' FROM config_info_gray WHERE ", named!()),
 ];
 
-/// Makes a statement for one config select several.
+/// Rewrites a statement for one config so that it selects `count` configs.
 pub fn for_several(statement: Statement, count: usize) -> String {
     statement.replace(named!(), &vec![concat!("(", named!(), ")"); count].join(" OR "))
 }
@@ -167,15 +167,16 @@ pub const DROP_TAGS: Statement = "DELETE FROM config_tags_relation WHERE id = ?"
 
 pub const LAST_HISTORY: Statement = "SELECT MAX(nid) FROM his_config_info";
 
-/// Which configs have changed since a row of history.
+/// Selects the configs that have changed since a given history row.
 pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id \
     FROM his_config_info WHERE nid > ? ORDER BY nid LIMIT ?";
 
-/// Which configs Nacos 2 has deleted from the default namespace in a range of history.
+/// Selects the configs that Nacos 2 has deleted from the default namespace, within a range of
+/// history rows.
 pub const DELETIONS: Statement = "SELECT data_id, group_id FROM his_config_info \
     WHERE nid > ? AND nid <= ? AND tenant_id = '' AND op_type LIKE 'D%'";
 
-/// The last changes of one config. Their ids increase regardless of clocks.
+/// Selects the last changes of one config, ordered by id, which does not depend on clocks.
 pub const LAST_CHANGES: Statement = concat!(
     "SELECT MS(gmt_modified), tenant_id, publish_type, gray_name, op_type, src_user ",
     "FROM his_config_info WHERE ",
@@ -200,7 +201,8 @@ macro_rules! history {
     };
 }
 
-/// Excludes copies between the names of the default namespace. The value is their author.
+/// Excludes the copies between the two names of the default namespace. The parameter is the author
+/// of copies.
 macro_rules! no_copies {
     () => {
         " AND (src_user IS NULL OR tenant_id NOT IN ('', 'public') OR NOT src_user == ?)"
@@ -235,7 +237,7 @@ pub const HISTORY_OF_ID: Statement =
 pub const HISTORY_BEFORE: Statement =
     history!("content", "nid < ? AND ", named!(), no_copies!(), " ORDER BY nid DESC LIMIT 1");
 
-/// Rows of history in the order of their age, to find those that are too old.
+/// Selects the oldest history rows, to find the expired ones.
 pub const OLDEST_HISTORY: Statement =
     "SELECT nid, MS(gmt_modified) FROM his_config_info ORDER BY nid LIMIT ?";
 
@@ -261,7 +263,8 @@ pub const TENANT_CAPACITIES: Statement = "SELECT tenant_id, quota, max_size, max
 pub const GROUP_CAPACITIES: Statement = "SELECT group_id, quota, max_size, max_aggr_count, \
     max_aggr_size, MS(gmt_create), MS(gmt_modified) FROM group_capacity";
 
-/// The schemas of the PostgreSQL plugins have no defaults for `usage` and `max_history_count`.
+/// Sets `usage` and `max_history_count` explicitly, because the PostgreSQL plugins' schemas have no
+/// defaults for them.
 pub const ADD_TENANT_CAPACITY: Statement = "INSERT INTO tenant_capacity (quota, max_size, \
     max_aggr_count, max_aggr_size, gmt_create, gmt_modified, tenant_id, `usage`, \
     max_history_count) VALUES (?, ?, ?, ?, SOON(), SOON(), ?, 0, 0)";

@@ -7,7 +7,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Which database, and so which dialect.
+/// The kind of database, which determines the SQL dialect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Platform {
     MySql,
@@ -15,7 +15,7 @@ pub enum Platform {
 }
 
 impl Platform {
-    /// `spring.sql.init.platform`.
+    /// Returns the value of `spring.sql.init.platform` that selects this database.
     pub const fn name(self) -> &'static str {
         match self {
             Platform::MySql => "mysql",
@@ -174,7 +174,7 @@ pub enum UrlError {
 }
 
 impl Target {
-    /// Reads a URL. One that names several hosts gives a target for each.
+    /// Parses a JDBC URL into one target per host.
     pub fn parse(
         platform: Platform,
         url: &str,
@@ -283,7 +283,8 @@ pub(super) fn unknown_value(name: &str, value: &str, expected: &'static str) -> 
     UrlError::Value { name: name.to_owned(), value: value.to_owned(), expected }
 }
 
-/// Milliseconds for MySQL, seconds for PostgreSQL; 0 stands for no limit, which stays the default.
+/// Sets a timeout from a value in milliseconds (MySQL) or seconds (PostgreSQL). The value 0, "no
+/// limit" in JDBC, keeps the default.
 fn set_time(
     time: &mut Duration,
     platform: Platform,

@@ -34,7 +34,7 @@ pub enum Report {
     Begin,
     /// The current values of these rows.
     Rows(Vec<StoredRow>),
-    /// Everything was read.
+    /// The initial load is complete.
     Loaded,
     Changed {
         ticket: u64,
@@ -52,7 +52,7 @@ pub enum Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Problems {
     pub count: usize,
-    /// The first [`PROBLEMS_LISTED_MAX`].
+    /// The first [`PROBLEMS_LISTED_MAX`] problems.
     pub listed: Vec<String>,
 }
 
@@ -65,7 +65,7 @@ pub enum Health {
     Writable(String),
     /// This server is reachable but read-only, and no other one is writable.
     ReadOnly(String),
-    /// Why no server can be used.
+    /// No server can be used, for the given reason.
     Unavailable(String),
     /// A permanent error, which needs a change in the database or the settings.
     Unusable(String),
@@ -120,14 +120,14 @@ struct ReportSender {
 }
 
 impl ReportSender {
-    /// Waits while too many reports are unread.
+    /// Sends a report and wakes the core. Blocks while the report queue is full.
     fn send(&mut self, report: Report) {
         self.is_closed |= self.sender.send(report).is_err();
         self.core_waker.wake_if_asleep();
     }
 }
 
-/// A transaction was rolled back because it met a lock. It can be retried.
+/// A transaction was rolled back after a lock timeout. It can be retried.
 struct LockError(String);
 
 struct Worker {
@@ -144,7 +144,7 @@ struct Worker {
     /// The problems that were last reported.
     problems: Problems,
     clock_problem: Option<String>,
-    /// Since when every poll has met a lock.
+    /// The start of the current series of polls that hit a lock.
     locked_since: Option<Instant>,
     /// The duration of the last poll.
     poll_time: Duration,
@@ -231,7 +231,7 @@ impl Worker {
                     self.syncs.remove(index);
                 }
                 Ok(false) => {
-                    // Polls take half of the thread's time at most.
+                    // Poll again soon, but let polls use at most half of the thread's time.
                     self.poll_at = self.poll_at.min(now() + self.poll_time);
                     index += 1;
                 }
@@ -239,7 +239,7 @@ impl Worker {
                     let reason = format!("{}: {reason}", connection.target);
                     return self.disconnect(SqlError::ConnectionLost(reason));
                 }
-                // A lock or a missing table, which the next poll reports.
+                // The error is a lock or a missing table, which the next poll reports.
                 Err(_) => return,
             }
         }
@@ -257,7 +257,8 @@ impl Worker {
         match connect(&self.targets) {
             Ok(opened) if !opened.is_writable && self.connection.is_some() => {}
             Ok(opened) => {
-                // Another server may lack the last changes of the one before, or have others.
+                // Compare everything again: the new server may lack the previous one's last
+                // changes, or have others.
                 self.watcher.resync();
                 self.warn_about(&opened);
                 self.check_at = now();
@@ -323,11 +324,11 @@ impl Worker {
             Ok(()) => {
                 self.locked_since = None;
                 if self.watcher.is_behind() {
-                    // Jobs get as much time as catching up does.
+                    // While catching up, split the time evenly between polls and jobs.
                     pause = pause.min(typical);
                 }
             }
-            // The next poll reads the same again.
+            // Nothing is lost: the next poll repeats the read.
             Err(SqlError::Conflict(_) | SqlError::Locked(_)) => {
                 self.locked_since.get_or_insert(started_at);
                 (pause, self.poll_time) = (POLL_PAUSE_MIN, Duration::ZERO);
@@ -367,7 +368,7 @@ impl Worker {
         }
         self.watcher.load(session, now(), &mut sink)?;
         self.is_loaded = true;
-        // Health first: the node must accept writes as soon as it is ready.
+        // Report health before `Loaded`, so that the node accepts writes as soon as it is ready.
         let server = connection.target.clone();
         let health = if connection.is_writable { Health::Writable } else { Health::ReadOnly };
         self.report_problems();
@@ -435,7 +436,8 @@ impl Worker {
         let outcome = match Command::decode(command).map(|command| self.change(&command)) {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(LockError(reason))) => {
-                // Waits for one lock take half of the thread's time at most.
+                // Pause as long as the attempt took, so that one lock uses at most half of the
+                // thread's time.
                 let retry_at = now() + started_at.elapsed();
                 for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
                     self.time_out(&expired, &reason);
@@ -447,7 +449,7 @@ impl Worker {
         self.outlet.send(Report::Changed { ticket, outcome });
     }
 
-    /// Rejects a job, of which nothing was written.
+    /// Rejects a job that has timed out. Nothing has been written for it.
     fn time_out(&mut self, job: &Job, reason: &str) {
         tracing::warn!(
             target: "nacre::external_store::thread",
@@ -566,7 +568,7 @@ mod tests {
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         let outlet = ReportSender { sender, core_waker, is_closed: false };
         let mut worker = Worker::new(Vec::new(), Tenants { both: true }, true, outlet);
-        // A write that runs finds no connection.
+        // A write that does run fails with `Database`, because there is no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
             worker.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());

@@ -1,10 +1,11 @@
 //! Loads the tables and polls them for changes by other writers. The rows are authoritative.
 //!
-//! * Every server adds a row of history with each change, so new rows name the configs to read.
+//! * Every server adds a history row with each change, so new history rows identify the configs to
+//!   read.
 //! * Both tables of configs are compared page by page (`scan`), which finds SQL edits.
-//! * The small tables are read whole.
+//! * The small tables (namespaces, quotas and accounts) are read in full.
 //!
-//! Neither loading nor polling writes.
+//! Loading and polling never write to the database.
 
 mod verify;
 
@@ -32,7 +33,7 @@ const AWAITING_RESTORE: &str = "rows have vanished without history, as during a 
 #[derive(Debug, Default)]
 struct Tail {
     last: u64,
-    /// Those within [`HISTORY_OVERLAP`] of the last, and newer ones of our own.
+    /// The ids seen within [`HISTORY_OVERLAP`] of `last`, and newer ids written by this node.
     seen: BTreeSet<u64>,
 }
 
@@ -48,7 +49,7 @@ pub struct TableWatcher {
     tail: Tail,
     /// The rows of each config, as they are served.
     slots: HashMap<ConfigKey, Vec<Slot>>,
-    /// Configs that have changed and were not read yet. They stay if the connection breaks.
+    /// Changed configs that have not been read yet. The set survives a lost connection.
     changed: HashSet<ConfigKey>,
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
@@ -56,7 +57,7 @@ pub struct TableWatcher {
     emptied: EmptiedTables,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
-    /// Until when empty tables are attributed to a restore.
+    /// The time until which empty tables are attributed to a restore.
     restore_until: Option<Instant>,
 }
 
@@ -177,7 +178,8 @@ impl TableWatcher {
         self.grays.restart();
     }
 
-    /// Notes that a table is missing. A restore drops the tables and creates them empty.
+    /// Records that a table is missing, which suggests a restore: it drops the tables and recreates
+    /// them empty.
     pub fn suspect_restore(&mut self, now: Instant) {
         self.restore_until = Some(now + RESTORE_GRACE);
     }
@@ -225,7 +227,7 @@ impl TableWatcher {
             return self.compare_small(session, (now, may_restore), sink);
         }
         despite_lock(self.read_history(session))?;
-        // Deletions with history are read first, or the scan would take them for a restore.
+        // Read the deletions in history first, or the scan would mistake them for a restore.
         despite_lock(self.read_changed(session, now, sink))?;
         if self.changed.is_empty() {
             let (tenants, changed) = (self.tenants, &mut self.changed);
@@ -300,7 +302,8 @@ impl TableWatcher {
         Ok(singles)
     }
 
-    /// Reads one config and serves it. An error that concerns only this config becomes a problem.
+    /// Reads one config and serves it. An error specific to this config is recorded as a problem
+    /// instead of returned.
     fn refresh(
         &mut self,
         session: &mut dyn Session,
@@ -362,7 +365,7 @@ impl TableWatcher {
         rows
     }
 
-    /// Marks the configs that new rows of history name as changed.
+    /// Marks the configs in new history rows as changed.
     fn read_history(&mut self, session: &mut dyn Session) -> Result<(), SqlError> {
         let last = last_history(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
@@ -389,7 +392,8 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// Nothing changes while a table of accounts awaits its restore.
+    /// Reads the small tables and reports their changes. Reports nothing while an account table
+    /// awaits a restore.
     fn compare_small(
         &mut self,
         session: &mut dyn Session,

@@ -16,7 +16,7 @@ use std::sync::Arc;
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Accounts {
     pub users: BTreeMap<Box<str>, User>,
-    /// By role, in order.
+    /// The sorted permissions of each role.
     pub permissions: BTreeMap<Box<str>, Vec<Permission>>,
     /// Describes the rows that are ignored as invalid.
     pub problems: Vec<String>,
@@ -74,13 +74,14 @@ fn columns(permission: &Permission) -> (&str, &'static str) {
     (permission.pattern.stored(), permission.action.text())
 }
 
-/// A resource of the default namespace as Nacos 2 spells it, `:group:name`; `None` for a resource
-/// of another namespace. Nacos 2 honours only this spelling, and Nacos 3 also `public:group:name`.
+/// Converts a resource of the default namespace to Nacos 2's spelling, `:group:name`; `None` for
+/// other namespaces. Nacos 2 honours only this spelling; Nacos 3 also honours `public:group:name`.
 fn without_default_namespace(resource: &str) -> Option<&str> {
     Some(resource.strip_prefix(PUBLIC).unwrap_or(resource)).filter(|rest| rest.starts_with(':'))
 }
 
-/// Executes a change. A permission is one row, so that revoking it on any server revokes it on all.
+/// Executes a change of users, roles or permissions. A permission is stored as a single row, so
+/// that revoking it on any server revokes it on all.
 pub fn change(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
@@ -106,8 +107,8 @@ pub fn change(
     }
 }
 
-/// All three tables are read for a change: they are small, and rules such as "the first
-/// administrator" depend on all rows.
+/// Evaluates and writes one change. Reads all three tables: they are small, and rules such as "the
+/// first administrator" depend on all rows.
 fn apply(
     session: &mut dyn Session,
     scratch: &mut ScratchState,

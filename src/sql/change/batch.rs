@@ -11,7 +11,7 @@ use nacre_shards::durable::command::{Command, Publish};
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState};
 use nacre_shards::key::ConfigKey;
 
-/// Locks all configs and decides on the whole batch, then performs its single writes.
+/// Locks all configs and evaluates the whole batch, then performs its writes one by one.
 pub fn change(
     session: &mut dyn Session,
     scratch: &mut ScratchState,

@@ -93,7 +93,7 @@ pub fn count(
     let mut rows = session.read(sql::CONFIG_COUNTS, &[namespace.into()])?;
     let Some(row) = rows.first_mut() else { return Ok(QuotaUsage::default()) };
     let [all, own, empty] = [row.number(), row.number(), row.number()].map(|n| n as usize);
-    // With two names for the default namespace, most of its configs are there twice.
+    // If the default namespace has two names, most of its configs have two rows.
     let total = if tenants.both { all - empty.min(all) } else { all };
     Ok(QuotaUsage { total, in_namespace: own })
 }
@@ -108,14 +108,15 @@ struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// The session, and the schema as of this transaction. Only gray releases need it, and their
-    /// old tables may be dropped at any time.
+    /// Returns the session and the current schema, which is read once per transaction. Only gray
+    /// releases need it, because their legacy tables may be dropped at any time.
     fn with_tables(&mut self) -> Result<(&mut dyn Session, &Tables), SqlError> {
         let tables = self.tables.take().map_or_else(|| Tables::read(self.session), Ok)?;
         Ok((self.session, self.tables.insert(tables)))
     }
 
-    /// The names of the namespace, each once, with the `src_ip` and `src_user` of its row.
+    /// Returns each distinct name of the namespace, with the `src_ip` and `src_user` to write to
+    /// its row.
     fn spellings(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
         let [one, other] = self.tenants.names(self.name.namespace);
         let Details { source_ip, source_user, .. } = variant.details();
@@ -253,9 +254,9 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Adds the rows of history, which hold the replaced content that was served. Servers list
-    /// history and find deletions only under the name of the namespace that they use, so the other
-    /// name gets a copy. Any replaced row with another content is archived too.
+    /// Writes the history rows, which hold the replaced content. Servers list history and detect
+    /// deletions only under the namespace name that they use, so the other name gets a copy.
+    /// Replaced rows with a different content are archived too.
     fn write_history(&mut self, rows: &[HistoryRow], existing: &Entry) -> Result<(), SqlError> {
         let [tenant, other] = self.tenants.names(self.name.namespace);
         for row in rows {
@@ -325,8 +326,8 @@ impl<'a> Writer<'a> {
     fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), SqlError> {
         let Revision { id, tenant, content, md5, details, source: by, comment, operation, gray } =
             *revision;
-        // Before 2.5, Nacos keeps no history of gray releases, and would take the row for a change
-        // of the formal config.
+        // Nacos before 2.5 keeps no history of gray releases, and would mistake the row for a
+        // change of the formal config.
         if gray.is_some() && !self.with_tables()?.1.has("his_config_info", "publish_type") {
             return Ok(());
         }

@@ -18,7 +18,7 @@ enum LegacyRow<'a> {
 }
 
 impl<'a> LegacyRow<'a> {
-    /// `None`: the database has no table for a variant of this name.
+    /// Returns `None` if the database has no legacy table for a variant of this name.
     fn new(tables: &Tables, gray: &'a str) -> Option<Self> {
         let (row, table) = match gray {
             BETA => (Self::Beta, "config_info_beta"),
@@ -62,7 +62,7 @@ pub fn put(
         (LegacyRow::Tag(tag), RuleKind::Tag) if *tag == rule.expression => {
             (sql::SET_LEGACY_TAG, sql::ADD_LEGACY_TAG)
         }
-        // The name now has a rule that these tables cannot express.
+        // The variant's rule cannot be expressed in the legacy tables, so remove any old row.
         _ => return remove(session, tables, name, &gray.name),
     };
     values.extend(row.key(name));

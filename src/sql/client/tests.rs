@@ -68,7 +68,7 @@ fn rows_are_visible_before_the_writer_gets_its_reply() {
 }
 
 #[test]
-fn overflow_is_rejected_immediately_and_counted() {
+fn queue_overflow_is_rejected_immediately_and_counted() {
     executor::run(async {
         let mock = MockDatabase::new(2);
         let outcomes = Rc::new(RefCell::new(Vec::new()));

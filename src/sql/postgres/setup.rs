@@ -10,15 +10,16 @@ pub fn statements(target: &Target, zone: &str) -> String {
         format!("set_config('{name}', E'{value}', true)")
     };
     let mut settings = vec![
-        // Other jobs run before a statement that waits for a lock is retried.
+        // Keep lock waits short, so that other jobs run before the statement is retried.
         set("lock_timeout", "200ms"),
         // A node that is frozen or partitioned must not keep rows locked.
         set("idle_in_transaction_session_timeout", "60s"),
-        // The columns have no time zone, and Nacos' driver writes them in that of its host.
+        // The columns have no time zone, and Nacos' driver writes them in its host's zone.
         set("TimeZone", zone),
     ];
     settings.extend(target.schema.as_ref().map(|schema| set("search_path", schema)));
-    // With this server encoding, one row of invalid UTF-8 would otherwise fail a whole page.
+    // On a `SQL_ASCII` server, disable encoding validation, or one row of invalid UTF-8 would fail
+    // a whole page.
     format!(
         "SELECT {}; SELECT {} WHERE current_setting('server_encoding') = 'SQL_ASCII'",
         settings.join(", "),

@@ -1,4 +1,4 @@
-//! Brings the configs that a verification round names up to date.
+//! Brings the configs of a verification round up to date.
 //!
 //! A poll compares one page, so it proves nothing about a config on another. A round therefore
 //! compares the rows of its own configs, which also makes it independent of the other tables.
@@ -16,12 +16,12 @@ use std::time::Instant;
 #[derive(Debug)]
 pub enum Verification {
     Configs(Vec<ConfigKey>),
-    /// Waits for a pass over both tables.
+    /// All configs. Completes after a full pass over both tables.
     All,
 }
 
 impl TableWatcher {
-    /// Begins to verify these configs, or all.
+    /// Begins to verify `keys`, or all configs if it is `None`.
     pub fn begin_verification(&mut self, keys: Option<Vec<ConfigKey>>) -> Verification {
         if keys.is_none() {
             self.resync();
@@ -59,8 +59,8 @@ impl TableWatcher {
         Ok(keys.is_empty())
     }
 
-    /// Reads the configs whose rows have changed. Returns those whose rows are gone: only the poll
-    /// can tell a deletion from a restore.
+    /// Reads the configs whose rows have changed. Returns those whose rows are gone, because only a
+    /// poll can distinguish a deletion from a restore.
     fn verify_batch(
         &mut self,
         session: &mut dyn Session,
@@ -69,7 +69,8 @@ impl TableWatcher {
     ) -> Result<Vec<ConfigKey>, SqlError> {
         let mut undecided = Vec::new();
         let [formals, grays] = match self.read_marks(session, keys) {
-            // Clients choose the names. The database stores no name that it cannot compare.
+            // The database may reject a name that a client chose. It cannot store such a name
+            // either, so verify the other keys one by one.
             Err(SqlError::Rejected(_)) => {
                 for key in keys.chunks(1).filter(|_| keys.len() > 1) {
                     undecided.extend(self.verify_batch(session, key, sink)?);
