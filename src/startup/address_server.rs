@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Enough for a thousand members with metadata.
+/// Maximum response size; enough for a thousand members with metadata.
 const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
 /// The last fetched list, in the data directory, so that a node can restart while the address
@@ -35,7 +35,8 @@ pub enum FetchError {
     Empty,
 }
 
-/// The member list, and whether it is the saved one because the server is unavailable.
+/// Fetches the member list, falling back to the cached one. Also returns true if the cache was
+/// used.
 ///
 /// # Errors
 /// The error of the last attempt, if no list is saved.
@@ -45,7 +46,7 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
         if result.is_ok() {
             break;
         }
-        // Runs before the first core.
+        // Blocking is harmless, because no core has started yet.
         #[allow(clippy::disallowed_methods)]
         thread::sleep(RETRY_INTERVAL);
         result = fetch(server);
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn other_responses_are_errors() {
+    fn error_status_and_empty_or_malformed_responses_are_rejected() {
         let error = |response| fetch(&respond_once(response)).unwrap_err();
         assert!(matches!(error("HTTP/1.1 404 Not Found\r\n\r\nno"), FetchError::Status(404)));
         assert!(matches!(error("HTTP/1.1 302 X\r\nLocation: /a\r\n\r\n"), FetchError::Status(302)));
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_starts_again_without_its_address_server() {
+    fn cached_member_list_is_used_when_address_server_is_down() {
         let data = std::env::temp_dir().join(format!("nacre-address-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
         let server = respond_once("HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n");

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::thread;
 use tracing::Level;
 
-/// Logs the line, and prints the summary to standard output. `data` is the absolute path of the
-/// data directory; `has_console_port` is whether the console's own port is open.
+/// Logs that the node is ready, and prints the summary to standard output. `data` is the absolute
+/// path of the data directory. `has_console_port` is true if the console's own port is open.
 pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool) {
     let settings = &shared.settings;
     let console_urls = console_urls(settings, has_console_port);
@@ -43,8 +43,8 @@ pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool
         }
     }
     text.push('\n');
-    // Standard output may be closed, or block for ever. Neither may affect the node, and this
-    // thread handles the signals.
+    // Print on a separate thread and ignore errors: standard output may be closed or block forever,
+    // and this thread handles the signals.
     let print = move || drop(io::stdout().write_all(text.as_bytes()));
     drop(thread::Builder::new().name("summary".to_owned()).spawn(print));
 }

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 const UPDATE_EVERY: Duration = Duration::from_millis(250);
 
-/// The lowest of this many samples counts, because the allocator releases memory with a delay.
+/// The overhead is the minimum of this many samples, because the allocator releases memory with a
+/// delay.
 const OVERHEAD_SAMPLES: usize = 4;
 
 /// The alert stays raised for this long after a rejection.
@@ -23,7 +24,7 @@ const ALERT: &str = "the memory budget is exhausted and requests that add state 
                      delete configs or instances, disconnect clients with many watches, or raise \
                      nacre.memory.limit";
 
-/// Call it before any state is loaded.
+/// Creates the memory budget. Call it before any state is loaded.
 pub fn create(settings: &Settings) -> Arc<Budget> {
     let detected = MemoryLimit::detect();
     let configured = settings.memory.limit;
@@ -49,7 +50,7 @@ pub fn create(settings: &Settings) -> Arc<Budget> {
     Arc::new(budget)
 }
 
-/// Runs as long as its core does.
+/// Periodically updates the budget and its alert, for as long as the core runs.
 pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
     let (mut rejections, mut exhausted_at) = (0, None);
     let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);

@@ -28,7 +28,8 @@ const WIDTH: usize = 255;
 /// followed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The file stores the highest revision plus this, which older releases take as their floor.
+/// An offset added to the stored revision. Older releases use the stored sum as their revision
+/// floor.
 const AHEAD: u64 = 240_000;
 
 /// Interval of writing the file. It bounds what a reboot can add to revisions.
@@ -37,7 +38,7 @@ const WRITE_EVERY_MS: u64 = 10_000;
 /// The file is written again if time or revisions have moved ahead of it by more than this, in ms.
 const DRIFT_MS_MAX: u64 = 10;
 
-/// The resolution of the machine's uptime plus [`DRIFT_MS_MAX`].
+/// The error margin of the uptime: its resolution plus [`DRIFT_MS_MAX`].
 const UPTIME_STEP_MS: u64 = 20;
 
 /// The contents of the file.
@@ -50,7 +51,7 @@ struct ClockRecord {
     /// The boot id of the machine when the file was written, and its uptime.
     machine_start: String,
     uptime_ms: u64,
-    /// The longest time until the next write. Older releases omit it.
+    /// The maximum time until the next write. Older releases omit this field.
     valid_ms: Option<u64>,
 }
 
@@ -119,7 +120,6 @@ pub struct ClockThread {
 impl Drop for ClockThread {
     fn drop(&mut self) {
         self.stop_sender.take();
-        // The thread has no result.
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }
@@ -294,7 +294,7 @@ mod tests {
         first.epoch.record_revision(served_ms + 90_000);
         drop(first);
         let ended = scratch.record();
-        // As if the run had been an hour ahead of the system clock.
+        // Pretend that the previous run was an hour ahead of the system clock.
         let ahead = ClockRecord { unix_ms: ended.unix_ms + 3_600_000, ..ended };
         replace(&scratch.0.join(FILE), &ahead).unwrap();
         let second = start(&scratch.0);
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn revision_floor_covers_the_longest_possible_last_run() {
-        // As written by 0.1.0b and 0.1.0c.
+        // A record written by releases 0.1.0b and 0.1.0c.
         let text =
             r#"{"unix_ms":1000000,"revisions_to":1740000,"machine_start":"one","uptime_ms":500}"#;
         let old: ClockRecord = serde_json::from_str(text).unwrap();

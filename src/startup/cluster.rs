@@ -37,10 +37,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of reading the secret's file again.
+/// Interval of reloading the cluster secret file.
 const SECRET_EVERY: Duration = Duration::from_secs(2);
 
-/// What the cluster's tasks share with the rest of the node.
+/// The state that the cluster's tasks share with the rest of the node.
 pub struct ClusterContext {
     pub stop: Stop,
     pub halt: Halt,
@@ -70,7 +70,7 @@ pub struct Node {
     pub awaits_clients: Cell<bool>,
     /// The error of the last join request.
     pub join_error: RefCell<Option<JoinError>>,
-    /// Updated by the monitor.
+    /// The latest assessment of the cluster, updated by the monitor.
     pub assessment: RefCell<Rc<Assessment>>,
     dispatcher: Rc<Dispatcher>,
     listeners: Cell<Vec<TcpListener>>,
@@ -123,8 +123,6 @@ impl Handler for Dispatcher {
 }
 
 impl Node {
-    /// # Errors
-    /// The system's random number generator fails.
     pub fn new(
         settings: &ClusterSettings,
         shared: ClusterContext,

@@ -17,7 +17,8 @@ use std::time::Duration;
 /// Interval of checking whether the node has halted.
 const HALT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why the node must not continue with its data. Set on the Raft core, read by the main thread.
+/// The reason why the node must not continue with its data. Set on the Raft core, read by the main
+/// thread.
 #[derive(Debug, Clone, Default)]
 pub struct Halt(Arc<OnceLock<String>>);
 
@@ -44,10 +45,11 @@ impl Halt {
     }
 }
 
-/// Call it when the group is open, before the node reports that it is ready.
+/// Starts the version upgrade and state check tasks. Call it after the group is open and before the
+/// node reports that it is ready.
 ///
 /// # Errors
-/// It cannot be determined whether this node has diverged.
+/// The `raft/diverged` marker cannot be read.
 pub fn start(
     replica: &Rc<ReplicaHandle>,
     settings: &Settings,

@@ -46,7 +46,7 @@ const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 /// Connection slots of a core in addition to the node's connection limit.
 const EXTRA_SLOTS: u32 = 64;
 
-/// Creates the message queues between this many cores. All exist before any listener does.
+/// Creates the message queues between all cores. They must exist before any listener does.
 pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
     let limits = QueueLimits::for_cores(cores);
     let sizes = ChannelSizes {
@@ -75,9 +75,6 @@ pub struct CoreParts {
 
 /// Creates the engine, shard and loop of one core. Call it on the core's own thread. Nothing
 /// listens yet.
-///
-/// # Errors
-/// The host lacks a required feature or resource; the error names the remedy.
 pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, EngineError> {
     let CoreParts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
         parts;

@@ -11,7 +11,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// Only the server's own user has access.
+/// The mode of the data directory: only the server's user has access.
 const DIRECTORY_MODE: u32 = 0o700;
 
 /// Width of the process id in the lock file, padded with spaces.
@@ -29,7 +29,7 @@ pub struct DataDirectory {
     was_killed: bool,
 }
 
-/// Why the directory cannot be used, and what to do about it.
+/// A message that explains why the directory is unusable and how to fix it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct DataDirError(pub String);
 
@@ -37,7 +37,8 @@ pub struct DataDirError(pub String);
 #[derive(Clone, Copy)]
 enum Opener {
     Node,
-    /// Must not be advised to take the directory from the node's user.
+    /// A command-line tool. Its errors must not suggest taking ownership of the directory from the
+    /// node's user.
     Tool,
 }
 
@@ -72,10 +73,7 @@ impl DataDirectory {
         Self::open_as(Opener::Tool, path)
     }
 
-    /// As [`DataDirectory::open`], for a node that will write all files in it.
-    ///
-    /// # Errors
-    /// As for [`DataDirectory::open`], or the store's files are not writable.
+    /// Like [`DataDirectory::open`], but also checks that the store's files are writable.
     pub fn open_to_serve(path: &Path) -> Result<DataDirectory, DataDirError> {
         let data = Self::open_as(Opener::Node, path)?;
         data.check_writable()?;
@@ -223,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_longer_id_is_overwritten() {
+    fn stale_process_id_in_lock_file_is_fully_overwritten() {
         let scratch = Scratch::new("stale");
         let read = || std::fs::read_to_string(scratch.0.join(LOCK_FILE)).unwrap();
         for stale in ["99999999999999\n".to_owned(), "9".repeat(99), "1\n".to_owned()] {
@@ -249,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn file_at_the_path_is_an_error() {
+    fn open_fails_if_the_path_is_a_file() {
         let scratch = Scratch::new("file");
         let path = scratch.0.join("data");
         std::fs::write(&path, "").unwrap();

@@ -21,8 +21,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
-/// How long startup waits for an unreachable key service, and the retry interval: both may start at
-/// the same time.
+/// How long startup waits for an unreachable key service, which may be starting at the same time.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -91,7 +90,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         }
         (None, None) => return Ok(DataKey::default()),
         (Some(envelope), kms) => {
-            // The service may have another socket since the last start.
+            // Prefer the configured socket, because it may have changed since the last start.
             let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
             retry(signals, || kms.open_key(envelope.clone())).map_err(failed)?
         }

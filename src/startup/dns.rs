@@ -31,7 +31,7 @@ impl DnsSockets {
     }
 }
 
-/// The settings reject a DNS port in such a build.
+/// No-op stubs. Without the `dns` feature, the settings reject a DNS port.
 #[cfg(not(feature = "dns"))]
 impl DnsSockets {
     pub fn check_udp_free(_: &Settings) -> Result<(), FatalError> {

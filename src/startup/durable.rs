@@ -56,10 +56,8 @@ pub struct Stores {
     pub cipher: SmallFileCipher,
 }
 
-/// Call it before anything is written to the data directory, so that the restore can be repeated.
-///
-/// # Errors
-/// A restore or a reset was interrupted.
+/// Fails if a restore or a reset was interrupted. Call it before anything is written to the data
+/// directory, so that the restore can be repeated.
 pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
     let data = settings.data.display();
     if reset::is_interrupted(&settings.data) {
@@ -235,7 +233,7 @@ pub async fn sweep(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32
 }
 
 /// Deletes the oldest history while its index exceeds its share of the memory limit. Only the
-/// leader does.
+/// leader deletes.
 pub async fn bound_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::Core) {
     while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_EVERY).await;

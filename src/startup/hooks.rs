@@ -28,13 +28,13 @@ impl Webhook {
         let queue = Queue::new(config.clone());
         let (sent, data) = (Arc::clone(&queue), settings.data.clone());
         let backlog = webhook::load_backlog(&data, &cipher);
-        // Not pinned: it uses the CPU time that the cores leave.
+        // The thread is not pinned: it uses the CPU time that the cores leave.
         let body = move || webhook::run(&sent, backlog, &data, &cipher, epoch);
         let thread = Builder::new().name("webhook".to_owned()).spawn(body)?;
         Ok(Self(Some((queue, thread))))
     }
 
-    /// Where the Raft core puts events.
+    /// Returns the queue to which the Raft core adds events.
     pub fn queue(&self) -> Option<Arc<Queue>> {
         self.0.as_ref().map(|(queue, _)| Arc::clone(queue))
     }

@@ -8,9 +8,9 @@ use std::os::fd::{FromRawFd, OwnedFd};
 /// The capabilities and limits of this process on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    /// The release, as in `uname -r`.
+    /// The kernel release, as in `uname -r`.
     pub kernel: String,
-    /// Whether a ring with the engine's flags could be created, or the error number.
+    /// The result of creating a ring with the engine's flags; the error is an errno.
     pub ring: Result<(), i32>,
     /// `kernel.io_uring_disabled`: 1 and 2 forbid it; `None` if the kernel has no such setting.
     pub io_uring_disabled: Option<u8>,
@@ -19,7 +19,7 @@ pub struct Host {
     /// RLIMIT_MEMLOCK in bytes, after the soft limit was raised to the hard one; `u64::MAX`:
     /// unlimited.
     pub memlock_bytes: u64,
-    /// CAP_IPC_LOCK: with it, the kernel does not apply the limit above.
+    /// The process has CAP_IPC_LOCK, so `memlock_bytes` does not apply.
     pub ipc_lock: bool,
     /// RLIMIT_NOFILE, after the soft limit was raised to the hard one.
     pub nofile: u64,
@@ -104,7 +104,7 @@ fn probe_ring() -> Result<(), i32> {
     Ok(())
 }
 
-/// Soft and hard limit.
+/// Returns the soft and the hard limit; `u64::MAX` means unlimited.
 fn limit(resource: Resource) -> (u64, u64) {
     let limit = getrlimit(resource);
     (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX))

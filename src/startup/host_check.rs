@@ -84,7 +84,7 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
     report
 }
 
-/// Why io_uring cannot be used on this machine.
+/// Returns the problems that prevent io_uring on this host.
 fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
     // An old kernel also refuses the ring; report only the kernel, which is the cause.
     check_kernel(host)
@@ -114,7 +114,7 @@ fn problem(what: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
     HostProblem { what: what.into(), remedy: remedy.into() }
 }
 
-/// Also returns `None` if the version cannot be parsed. The ring probe decides in that case.
+/// Reports a kernel that is too old. An unparsable version passes, so that the ring probe decides.
 fn check_kernel(host: &Host) -> Option<HostProblem> {
     let current = version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn supported_host_passes() {
+    fn supported_host_uses_io_uring_without_problems() {
         let mut engine = configured(None);
         assert_eq!(check(&supported_host(), 2, &mut engine), HostReport::default());
         assert_eq!((engine.kind, engine.fallback_reason), (Kind::IoUring, None));

@@ -123,8 +123,8 @@ pub async fn discover(node: &Node, dir: &Path) -> io::Result<InitMode> {
     }
 }
 
-/// Joins the opened group. Returns when the node may serve clients. `has_last_run`: it has loaded
-/// the instances of its previous run.
+/// Joins the opened group. Returns when the node may serve clients. `has_last_run` is true if the
+/// node has loaded the instances of its previous run.
 ///
 /// # Errors
 /// The node must not be a member of this cluster, or its data directory cannot be written.
@@ -174,11 +174,8 @@ async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
     }
 }
 
-/// A single voter elects itself, so it must not exchange Raft messages before it has checked that
-/// the listed nodes do not have a newer history.
-///
-/// # Errors
-/// A listed node has a newer history.
+/// Fails if a listed node has a newer history. A single voter elects itself, so it must pass this
+/// check before it exchanges Raft messages.
 async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -214,7 +211,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         let failure = match (error, cluster.conflict()) {
             _ if !node.is_member.get() => None,
             (Some(JoinError::Removed), _) => {
-                // An operator asked for it, so the exit code is 0.
+                // An operator removed this node, so the exit code is 0.
                 tracing::error!(target: "nacre::boot::keeper", "stopping: {}", JoinError::Removed);
                 return node.shared.stop.request(Phase::Drain);
             }
@@ -271,7 +268,8 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     }
 }
 
-/// Why a voter may not serve yet. `target`: the commit index when it first had a leader.
+/// Returns the reason why a voter may not serve yet, if any. `target` is the commit index when it
+/// first had a leader.
 fn not_ready_reason(
     node: &Node,
     cluster: &ClusterSurvey<'_>,

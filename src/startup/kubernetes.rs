@@ -18,7 +18,7 @@ pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::Co
 
 #[cfg(feature = "kubernetes")]
 impl Kubernetes {
-    /// Call it on the main thread before the cores start.
+    /// Starts the sync's threads. Call it on the main thread before the cores start.
     pub fn start(
         settings: &Settings,
         tables: &Arc<Tables>,
@@ -45,7 +45,7 @@ impl Kubernetes {
         Some(Box::new(move || counts.problems.confirm_deletions()))
     }
 
-    /// Call it on the Raft core.
+    /// Starts the core's side of the sync. Call it on the Raft core.
     pub fn serve(
         self,
         replica: &Rc<ReplicaHandle>,
@@ -57,7 +57,7 @@ impl Kubernetes {
     }
 }
 
-/// The settings reject the sync in such a build.
+/// No-op stubs. Without the `kubernetes` feature, the settings reject the sync.
 #[cfg(not(feature = "kubernetes"))]
 impl Kubernetes {
     pub fn start(_: &Settings, _: &Arc<Tables>, _: &RedoWindow, _: Epoch) -> io::Result<Self> {

@@ -34,8 +34,9 @@ fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
 /// Excludes other reservations of overlapping addresses in this network namespace, also while
 /// nothing listens on the address.
 ///
-/// It is a bound socket with SO_REUSEPORT and without SO_REUSEADDR: the node's own listeners can
-/// join it, but a socket without SO_REUSEPORT cannot. It receives no connections.
+/// A reservation is a bound socket with SO_REUSEPORT and without SO_REUSEADDR: the node's own
+/// listeners can share its port, but a socket without SO_REUSEPORT cannot. It receives no
+/// connections.
 #[derive(Debug)]
 pub struct Reservation {
     _socket: OwnedFd,
@@ -56,14 +57,14 @@ impl Reservation {
         }
     }
 
-    /// The kernel lets `exclusive` listen only if there is no other listener and no reservation. It
-    /// stays open until the reservation takes effect, so a competing process always conflicts with
-    /// one of them.
+    /// Makes one attempt. The temporary socket `exclusive` can listen only if there is no other
+    /// listener or reservation. It stays open until the reservation takes effect, so a competing
+    /// process always conflicts with one of the two.
     fn try_acquire(address: SocketAddr) -> io::Result<Self> {
         let reserved = bind_shared(address)?;
         let exclusive = socket(address)?;
-        // Drops connection attempts, so that no client takes this listener for a ready node.
-        // Sandboxes with their own network stack may lack the option.
+        // A minimum TTL of 255 drops connection attempts, so that no client mistakes this listener
+        // for a ready node. Sandboxes with their own network stack may lack the option.
         let _ = match address {
             SocketAddr::V4(_) => set_option(&exclusive, libc::IPPROTO_IP, libc::IP_MINTTL, 255),
             SocketAddr::V6(_) => {
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reservation_admits_the_cores_and_excludes_other_nodes() {
+    fn reservation_allows_own_listeners_and_blocks_other_nodes() {
         for ip in ["127.0.0.1", "[::1]"] {
             let (address, _holder) = free_address(ip);
             let reservation = reserve(address).unwrap();

@@ -53,7 +53,8 @@ pub struct Monitor {
     quorum_at: Option<Instant>,
     /// Members that were up and are now down.
     lost: BTreeSet<u64>,
-    /// The memory limit that each member last reported. One that is down needs it when it returns.
+    /// The memory limit that each member last reported. A member that is down keeps its entry,
+    /// because the state must fit when it returns.
     memory_limits: BTreeMap<u64, u64>,
 }
 
@@ -71,7 +72,6 @@ impl Monitor {
         }
     }
 
-    /// Runs as long as the core does.
     pub async fn run(mut self) {
         spawn(redirect::run(self.node.clone(), self.group.clone()));
         loop {
@@ -84,7 +84,8 @@ impl Monitor {
         let node = self.node.clone();
         let (status, observations) = (self.group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
-        // A member that has moved is found by its connections, an unlisted leader through peers.
+        // Also probe moved members, found through their inbound connections, and an unlisted
+        // leader, found through peers.
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
             .port
@@ -137,7 +138,8 @@ impl Monitor {
         assessment
     }
 
-    /// Followers that cannot reach the leader cannot write, although they may form a quorum.
+    /// Transfers leadership to a better connected voter. Followers that cannot reach the leader
+    /// cannot write, even if they form a quorum.
     fn update_leadership(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let better = assessment.better_leader.and_then(|node| cluster.address(node));
         let Some(to) = better.filter(|_| now() >= self.transfer_at) else { return };
@@ -243,7 +245,7 @@ impl Monitor {
 
     /// Raises or clears an alert, and logs a change.
     fn set_alert(&self, name: &'static str, alert: Option<String>) {
-        // Startup reports what it waits for by itself.
+        // Do not log the quorum alert during startup, which logs its own progress.
         let is_logged = self.node.me.is_serving.get() || name != "quorum";
         match (self.node.shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
             (true, Some(message)) => {

@@ -48,8 +48,8 @@ pub fn start(
     Ok(sender)
 }
 
-/// Records the credential baselines if authentication is enabled. Does nothing except on the Raft
-/// core, which has `replica`.
+/// Maintains the credential baselines if authentication is enabled. Runs only on the Raft core,
+/// where `replica` is `Some`.
 pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<ReplicaHandle>>) {
     let Some(replica) = replica.filter(|_| authenticator.policy().is_enabled()) else { return };
     let (authenticator, replica) = (authenticator.clone(), replica.clone());
@@ -63,7 +63,7 @@ pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<Rep
     .detach();
 }
 
-/// The threads are not pinned: they use the CPU time that the cores leave.
+/// Spawns an unpinned thread, which uses the CPU time that the cores leave.
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
 }

@@ -74,8 +74,8 @@ pub struct ReservedPorts {
 }
 
 impl ReservedPorts {
-    /// Reserves every TCP address of the node. `after_kill`: the previous process on this data
-    /// directory did not shut down cleanly.
+    /// Reserves every TCP address of the node. `after_kill` is true if the previous process on this
+    /// data directory did not shut down cleanly.
     pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, FatalError> {
         let mut reservations = Vec::new();
         for (address, role) in required(settings) {
@@ -97,7 +97,8 @@ impl ReservedPorts {
     }
 }
 
-/// Logs a warning and returns `None` if an address is unavailable.
+/// Reserves the console's default port. Logs a warning and returns `None` if an address is
+/// unavailable.
 fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>> {
     let reserve = |&address| {
         let reservation = Reservation::acquire(address, DEFAULT_CONSOLE_TIMEOUT);
@@ -116,8 +117,8 @@ fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>>
     addresses.iter().map(reserve).collect()
 }
 
-/// The addresses without which the node does not start. All nodes reserve them in ascending order,
-/// so that two nodes never wait for each other and one of them succeeds.
+/// Returns the addresses that the node needs in order to start. All nodes reserve them in ascending
+/// order, so that two competing nodes cannot deadlock and one succeeds.
 fn required(settings: &Settings) -> Vec<(SocketAddr, Role)> {
     let console = settings.console.as_ref().filter(|console| console.is_explicit);
     let roles: [(&[SocketAddr], Role); 7] = [

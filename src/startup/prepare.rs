@@ -22,9 +22,6 @@ pub struct PreparedNode {
 
 /// Checks the host, locks the data directory, initializes logging, reserves the ports and installs
 /// signal handling.
-///
-/// # Errors
-/// The first problem found, with a suggested fix.
 pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     process::record_start();
     let report = host_check::check(&Host::detect(), settings.cores.len(), &mut settings.engine);

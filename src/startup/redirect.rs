@@ -16,7 +16,7 @@ use std::time::Duration;
 /// Interval of redirecting clients.
 const ROUND_SECONDS: u64 = 2;
 
-/// Runs as long as the core does.
+/// Periodically redirects clients as needed, for as long as the core runs.
 pub async fn run(node: Rc<Node>, group: Group<Replica>) {
     let mut backoff = Backoff::default();
     loop {
@@ -36,7 +36,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                 redirect(&node, |_| ResetScope::Any(own as usize), None).await;
             }
             State::Impaired if replacement.is_some() => {
-                // Only subscribers are harmed by staying.
+                // Always redirect subscribers, the only clients that staying would harm.
                 redirect(&node, |_| ResetScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
                     redirect(&node, |_| ResetScope::Optional, replacement).await;
@@ -59,7 +59,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
 
 /// Sends some clients to the least loaded node if this one has many more than the others.
 async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
-    // Clients may still be on their way to a node that has just started.
+    // Skip recently started nodes, to which clients may still be reconnecting.
     let settled = peers.filter(|hello| hello.is_settled);
     let others: Vec<_> = settled.map(|hello| (hello.address.clone(), hello.clients)).collect();
     let Some((count, to)) = surplus(node.me.clients.get(), &others, ROUND_SECONDS) else { return };

@@ -318,7 +318,7 @@ fn spawn(
 ) -> io::Result<Thread> {
     let (placement, shared) = (&shared.settings.cores, shared.clone());
     placement.spawn(resources.core, move || async move {
-        // Dropped last, also if the executor cannot be created.
+        // The guard is dropped last, or with the closure if the executor cannot be created.
         let _running = running;
         serve(resources, shared, started).await
     })
@@ -336,7 +336,7 @@ fn join(threads: Vec<Thread>) -> Result<(), String> {
     ended
 }
 
-/// If the admin socket cannot be opened, the node still serves clients.
+/// Opens the admin socket. A failure is only logged, because the node can still serve clients.
 fn open_socket(data: &Path) -> Option<UnixListener> {
     let opened = socket::open(data);
     opened

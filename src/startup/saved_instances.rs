@@ -36,10 +36,11 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a snapshot, as a multiple of the time that it took.
 const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 
-/// Largest snapshot, in bytes. What does not fit is left out.
+/// Maximum snapshot size. Publications that do not fit are omitted.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 
-/// Bytes of changes that may follow a snapshot, or the snapshot's size if that is more.
+/// The minimum of bytes that may be appended after a snapshot. A larger snapshot allows its own
+/// size.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 
 /// Publications that a core loads per request.
@@ -59,7 +60,7 @@ pub struct SavedInstances {
 }
 
 impl SavedInstances {
-    /// `shard_client` and `metrics` are those of the core that runs it.
+    /// `shard_client` and `metrics` must belong to the core that calls [`Self::run`].
     pub fn new(
         data: &Path,
         cipher: SmallFileCipher,
@@ -148,7 +149,7 @@ impl SavedInstances {
         }
     }
 
-    /// Returns the number of publications that are left.
+    /// Removes the restored publications in `scope` from all cores. Returns the number that remain.
     async fn purge(&self, scope: PurgeScope) -> u32 {
         let mut left = 0;
         for core in (0..self.map.cores).map(Core) {
@@ -261,7 +262,8 @@ impl SavedInstances {
         let mut written = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut next = Some(0);
-            // The first page is requested even if it does not fit: it restarts the recording.
+            // Request the first page even if it does not fit, because that request restarts the
+            // recording of changes.
             while let Some(from) = next
                 && let Reply::Slots { items, next: rest } =
                     self.call(core, Request::Published { from }).await

@@ -13,7 +13,6 @@ pub struct SecretFile {
 }
 
 impl SecretFile {
-    /// `path`: `None` if the secret is not in a file.
     pub fn new(path: Option<PathBuf>, secret: CurrentSecret) -> Self {
         Self { path, secret, last_error: None }
     }

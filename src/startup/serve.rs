@@ -140,7 +140,8 @@ fn monitor_locks(reactor: &Reactor, shared: &NodeContext) {
     }
 }
 
-/// Pairs each listener with its API. Those of the main port come before those of the registry port.
+/// Pairs each listener with its API. In `listeners`, those of the main port precede those of the
+/// registry port.
 fn with_apis(
     api: &Api,
     shared: &NodeContext,
@@ -355,7 +356,7 @@ async fn open_store(
     let opened = durable::open(disk, &shared.settings, &shared.policy, replica, others).await;
     opened.map_err(|store_error| FatalError::new(exit::DATA, store_error.message()))?;
     if !shared.tables.is_ready() {
-        // Stopped before it found the other members.
+        // The node was stopped before it found the other members.
         return Ok(());
     }
     let members = shared.info.members.clone();

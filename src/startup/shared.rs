@@ -34,7 +34,6 @@ pub(super) struct NodeContext {
     pub tables: Arc<Tables>,
     pub policy: Arc<Policy>,
     pub passwords: worker::JobSender,
-    /// One waker per core.
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     pub webhook: Option<Arc<Queue>>,
     pub halt: Halt,

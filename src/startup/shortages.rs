@@ -17,7 +17,7 @@ const ALERT: &str = "open-files";
 const MESSAGE: &str = "the limit of open files is reached and new client connections are closed; \
                        raise it (ulimit -n, or LimitNOFILE in systemd)";
 
-/// Runs on one core until that core stops.
+/// Updates the open-files alert and the rejection counters. Runs on one core until that core stops.
 pub async fn monitor(metrics: Core, members: Members) {
     let (mut rejections, mut reached_at) = (0, None);
     loop {

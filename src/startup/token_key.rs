@@ -26,7 +26,8 @@ pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Name of the copy in the data directory.
 pub const FILE: &str = "token.key";
 
-/// Inode, size and modification time. Editors either replace a file or write into it.
+/// A file's inode, size and modification time. Detects both a replaced file and one edited in
+/// place.
 type Stamp = (u64, u64, i64, i64);
 
 fn stamp(path: &Path) -> Option<Stamp> {
@@ -47,7 +48,7 @@ pub struct KeyFiles {
     tables: Arc<Tables>,
     /// The properties file if it may contain the key, and its stamp when it was last read.
     properties: Option<(PathBuf, Option<Stamp>)>,
-    /// The path of this node's copy, and the key in it.
+    /// The path of this node's copy of the replicated key. `written` is the key in that file.
     copy_path: PathBuf,
     cipher: SmallFileCipher,
     written: Option<SigningKey>,

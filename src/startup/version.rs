@@ -4,7 +4,7 @@ use nacre_storage::raft::store::{log_file, redb_file};
 use std::fmt;
 use std::sync::LazyLock;
 
-/// The commit of a release build; `unknown` for other builds, and without the repository's history.
+/// The commit of a release build; `unknown` for other builds or without Git history.
 pub const BUILD: &str = env!("COMMIT_BUILT");
 
 /// The formats of the store's two files. An older binary rejects a newer format.
@@ -18,7 +18,7 @@ impl fmt::Display for Formats {
     }
 }
 
-/// What `--version` prints after the command's name. `-V` prints the version alone.
+/// Returns the text that `--version` prints after the command's name. `-V` prints only the version.
 pub fn long() -> &'static str {
     static LONG: LazyLock<String> = LazyLock::new(|| {
         format!("{}\nbuild: {BUILD}\nstore: {Formats}", env!("CARGO_PKG_VERSION"))

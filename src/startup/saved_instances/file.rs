@@ -38,7 +38,7 @@ pub fn append(path: &Path, cipher: &SmallFileCipher, items: &Items) -> io::Resul
     Ok(chunk.len() as u64)
 }
 
-/// The publications as of the last chunk before the first damaged one.
+/// Reads the saved publications, up to the first damaged chunk.
 pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
     let mut items = Items::new();
     let file = fs::read(path)?;
@@ -63,7 +63,8 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
 /// Encrypts the chunks of a file that was written in plaintext.
 pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
-    // An unreadable file is not loaded either, and the first snapshot replaces it.
+    // An unreadable file needs no encryption: it is never loaded, and the first snapshot replaces
+    // it.
     let Ok(plain) = fs::read(&path).and_then(payloads) else { return Ok(()) };
     if !plain.iter().any(|payload| cipher.must_seal(payload)) {
         return Ok(());
