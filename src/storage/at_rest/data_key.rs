@@ -22,7 +22,7 @@ pub const SEAL_BYTES: usize = NONCE_LEN + 16;
 /// Domain separator for deriving the AEAD key from the sector key.
 const AEAD_LABEL: &[u8] = b"nacre: texts";
 
-/// The `Debug` output omits the key.
+/// The key that encrypts a data directory. Its `Debug` output omits the key material.
 pub struct DataKey {
     bytes: [u8; KEY_BYTES],
     sectors: Xts128<Aes256>,
@@ -36,8 +36,6 @@ impl fmt::Debug for DataKey {
 }
 
 impl DataKey {
-    /// # Errors
-    /// The system's random number generator fails.
     pub fn random() -> io::Result<Self> {
         let mut bytes = [0; KEY_BYTES];
         SystemRandom::new()
@@ -46,7 +44,7 @@ impl DataKey {
         Ok(Self::from_bytes(bytes))
     }
 
-    /// `None` if the length is wrong.
+    /// Builds a key from raw bytes; `None` if the length is wrong.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         Some(Self::from_bytes(bytes.try_into().ok()?))
     }
@@ -81,9 +79,6 @@ impl DataKey {
 
     /// Encrypts and authenticates `plaintext`. The associated data `aad` must be the same when it
     /// is opened.
-    ///
-    /// # Errors
-    /// The system's random number generator fails.
     pub fn seal(&self, aad: &[u8], plaintext: &[u8]) -> io::Result<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
         SystemRandom::new()
@@ -121,7 +116,7 @@ mod tests {
         (0..hex.len()).step_by(2).map(digits).collect()
     }
 
-    /// The vector comes from another implementation. Existing files use this format.
+    /// Guards the format of existing files. The test vector comes from another implementation.
     #[test]
     fn opens_existing_ciphertext() {
         let key = DataKey::parse(&(0..64).collect::<Vec<u8>>()).unwrap();

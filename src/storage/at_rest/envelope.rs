@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The file name. The file is next to those that its key encrypts.
+/// The name of the envelope file, which is stored next to the files that its key encrypts.
 pub const FILE: &str = "data.key";
 
 /// Format version; others are rejected.
@@ -37,7 +37,7 @@ pub struct Envelope {
     pub format: u32,
     /// The socket of the key service.
     pub kms: PathBuf,
-    /// The id of the service's key that encrypted it.
+    /// The id of the key service's key that encrypted the data key.
     pub key_id: String,
     pub ciphertext: Base64Bytes,
     /// Metadata that must be passed back to the service for decryption.

@@ -18,9 +18,6 @@ impl SmallFileCipher {
 
     /// Returns the bytes to write to disk. `aad` must be the same for all contents that may replace
     /// each other.
-    ///
-    /// # Errors
-    /// The system's random number generator fails.
     pub fn seal(&self, aad: &str, plaintext: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
             Some(key) => Ok([SEALED, &key.seal(aad.as_bytes(), &plaintext)?].concat()),

@@ -31,7 +31,6 @@ pub fn reading() -> Option<&'static str> {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// The path of the file.
     pub file: String,
     /// The problem, as a sentence.
     pub what: String,
@@ -83,16 +82,13 @@ pub struct CheckReport {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Thoroughness {
-    /// Every page and every checksum.
+    /// Verifies every page and every checksum.
     Thorough,
-    /// Only what can be read without checking every page.
+    /// Skips the page integrity check and the checkpoint's records.
     Quick,
 }
 
 /// Checks both files. Nothing is written, not even redb's repairs.
-///
-/// # Errors
-/// The files do not exist or cannot be read.
 pub fn file_report(files: &dyn Files, thoroughness: Thoroughness) -> std::io::Result<CheckReport> {
     let mut look = CheckReport::default();
     let mut digest = Digest::default();
@@ -324,8 +320,8 @@ impl Digest {
 
     fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
-        // A CRC of the bytes is eight times as fast as hashing each byte, and detects any changed
-        // bit as well.
+        // Hash a CRC instead of each byte: it is eight times as fast and still detects any changed
+        // bit.
         self.number(u64::from(crc32c::crc32c(bytes)));
     }
 

@@ -43,7 +43,7 @@ counters! {
     proposals,
     /// Commands committed and applied on this node, proposed by any member.
     commands,
-    /// Bytes of those commands.
+    /// Bytes of the commands committed and applied on this node.
     command_bytes,
     /// Log entries applied. Commands per entry show how well batching works.
     entries,
@@ -67,17 +67,17 @@ counters! {
     queue_items,
     /// Bytes of the commands currently waiting to be written.
     queue_bytes,
-    /// Rejected because the queue was full.
+    /// Commands rejected because the queue was full.
     refused_full,
-    /// Rejected because the disk is full.
+    /// Commands rejected because the disk is full.
     refused_read_only,
-    /// Rejected because of a disk error, until a restart.
+    /// Commands rejected because of a disk error, until a restart.
     refused_latched,
-    /// Rejected because there is no known leader, or it is another member.
+    /// Commands rejected because there is no known leader, or it is another member.
     refused_no_leader,
-    /// Rejected because the log is being replayed or the group is stopping.
+    /// Commands rejected because the log is being replayed or the group is stopping.
     refused_starting,
-    /// Rejected because the command is larger than the limit.
+    /// Commands rejected because they exceed the size limit.
     refused_too_large,
     /// Writes with an unknown outcome: storage or leadership was lost during the write.
     interrupted,

@@ -13,7 +13,7 @@ pub enum DecodeError {
     OutOfRange { field: &'static str, value: usize },
     #[error("unknown {what} type {kind}")]
     UnknownKind { what: &'static str, kind: u8 },
-    /// Members of all releases recognize an unsupported request by this text.
+    /// Do not change this message: members of all releases recognize an unsupported request by it.
     #[error("request of unknown kind {0}")]
     UnknownRequest(u8),
     #[error("unknown table {0}, written by a newer nacre")]

@@ -40,10 +40,7 @@ pub fn pack(commands: &[Bytes]) -> Batch {
     Batch(packed.freeze())
 }
 
-/// The commands of an entry. They share its memory.
-///
-/// # Errors
-/// The bytes are not a batch, or one of another version.
+/// Splits a batch into its commands, without copying them.
 pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
     let mut rest = batch.0.clone();
     if rest.len() < BATCH_HEAD_BYTES {
@@ -107,9 +104,9 @@ const ENTRY_HEAD_BYTES: usize = 17;
 /// Bits of a row's key that hold the number of the part.
 const PART_BITS: u32 = 10;
 
-/// Bytes of one part, except for the last: they fill a page of 32 KiB. An entry stored as one value
-/// would take a page of the next power of two, which is half empty on average but still zeroed,
-/// hashed and written.
+/// The size of each part of an entry except the last, chosen to fill a 32 KiB page. An entry stored
+/// as one value would take a page of the next power of two, which is half empty on average but
+/// still zeroed, hashed and written.
 const PART_BYTES: usize = 32_000;
 
 const _: () = assert!(
@@ -141,12 +138,12 @@ impl StoredEntry {
         Self { index: id.index(), term: term_of(id), kind: kind as u8, body }
     }
 
-    /// Its size on the disk.
+    /// Returns the entry's size on disk.
     pub fn len(&self) -> usize {
         ENTRY_HEAD_BYTES + self.body.len()
     }
 
-    /// The number of rows it is stored in.
+    /// Returns the number of rows that store the entry.
     pub fn rows(&self) -> usize {
         self.len().div_ceil(PART_BYTES)
     }
@@ -213,10 +210,7 @@ impl StoredEntry {
         into.put_slice(&self.body);
     }
 
-    /// Reads an entry that another member sent. It shares the memory of `bytes`.
-    ///
-    /// # Errors
-    /// It is truncated, or its checksum is wrong.
+    /// Decodes an entry from another member without copying its body, and verifies its checksum.
     pub fn take_wire(bytes: &mut Bytes) -> Result<Self, DecodeError> {
         let truncated = |_| DecodeError::Truncated("log entry");
         let index = bytes.try_get_u64_le().map_err(truncated)?;
@@ -232,8 +226,8 @@ impl StoredEntry {
         }
     }
 
-    /// Covers index, term, kind and body, so that an entry stored at another entry's index is
-    /// detected too.
+    /// Computes the checksum over index, term, kind and body. The index is included so that a
+    /// misplaced entry is detected too.
     fn checksum(&self) -> u32 {
         let mut head = [0; 17];
         head[..8].copy_from_slice(&self.index.to_le_bytes());
@@ -246,7 +240,7 @@ impl StoredEntry {
         log_id(self.term, self.index)
     }
 
-    /// Its contents, for openraft.
+    /// Decodes the entry's payload for openraft.
     ///
     /// # Errors
     /// The entry was written by a newer version.
@@ -284,7 +278,7 @@ impl EntryAssembler {
             let incomplete = if begins { index } else { entry_index(self.next) };
             self.bytes.clear();
             if !begins && key == first_key(index) {
-                // The error is about the entry before; this row begins the next one.
+                // The error refers to the previous entry; this row begins the next one.
                 self.bytes.extend_from_slice(part);
                 self.next = key + 1;
             }
@@ -400,8 +394,6 @@ pub fn put_membership(membership: &Membership) -> Bytes {
     bytes.freeze()
 }
 
-/// # Errors
-/// The input is truncated, or a voter has no address.
 pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
     let truncated = |_| DecodeError::Truncated("membership");
     let mut configs = Vec::new();
@@ -545,10 +537,7 @@ pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) ->
     bytes.freeze()
 }
 
-/// Decodes the records of a chunk. They share its memory.
-///
-/// # Errors
-/// The checksum is wrong, or a table is unknown.
+/// Verifies a snapshot chunk and decodes its records, without copying them.
 pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
     let truncated = |_| DecodeError::Truncated("snapshot chunk");
     let checksum = bytes.try_get_u32_le().map_err(truncated)?;

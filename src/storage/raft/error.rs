@@ -20,7 +20,7 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// `what` says which data this binary cannot interpret.
+    /// Builds the error for data of a newer release. `what` names the data.
     pub fn unsupported(what: impl fmt::Display) -> Self {
         StoreError::Unsupported(format!(
             "{what}; it was written by a newer nacre: upgrade this node and start it on the same \

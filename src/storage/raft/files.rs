@@ -60,7 +60,7 @@ pub trait Files: fmt::Debug + Send + Sync {
 
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Bytes that this user may still write here.
+    /// Returns the free bytes available to this user on the file system.
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// The file's path as shown to an operator.
@@ -165,7 +165,7 @@ impl Files for ReadOnlyDirectory {
         self.0.drop_cache(name)
     }
 
-    /// Needed if the node stopped before it wrote its first checkpoint.
+    /// Creates a file in memory. Needed if the node stopped before it wrote its first checkpoint.
     fn create(&self, _: &str) -> io::Result<Box<dyn StorageBackend>> {
         Ok(Box::new(redb::backends::InMemoryBackend::new()))
     }

@@ -233,8 +233,8 @@ impl<M: Machine> Group<M> {
         let alone = inner.replay_alone().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
-            // With a full disk the new term cannot be saved, so there is no leader. Reads are still
-            // served.
+            // With a full disk the new term cannot be saved, so there is no leader. Start anyway,
+            // to serve reads.
             Err(StoreError::Full(_)) if alone => {}
             Err(error) => return Err(error),
         }
@@ -297,8 +297,8 @@ impl<M: Machine> Group<M> {
         self.0.identity
     }
 
-    /// Whether the log has voters other than this node. Without them, this node may not have
-    /// applied that membership yet.
+    /// Returns true if the log has voters other than this node, even if that membership is not
+    /// applied yet.
     pub async fn has_others(&self) -> Result<bool, StoreError> {
         let entries = self.0.log.entries_after(self.0.applied.last()).await?;
         Ok(!self.0.is_alone_after(&entries))
@@ -426,7 +426,8 @@ impl<M: Machine> Inner<M> {
         let election_min = timing.election_min().as_millis() as u64;
         Arc::new(Config {
             cluster_name: format!("{:032x}", self.identity.cluster),
-            // In a cluster `supervise` triggers heartbeats, and this is only their timeout.
+            // In a cluster, `supervise` triggers the heartbeats, so this value is only their
+            // timeout.
             heartbeat_interval: election_min - 1,
             enable_heartbeat: self.settings.admitted.is_empty(),
             backoff: MEMBER_RETRY.to_owned(),
@@ -434,7 +435,8 @@ impl<M: Machine> Inner<M> {
             install_snapshot_timeout: SNAPSHOT_STEP_MS,
             election_timeout_min: election_min,
             election_timeout_max: timing.election.as_millis() as u64,
-            // A follower that was rolled back to a disk snapshot is sent what it lost.
+            // Let the leader resend lost entries to a follower that was rolled back to a disk
+            // snapshot.
             allow_log_reversion: Some(true),
             // `trim` reports checkpoints to openraft and decides what is purged.
             snapshot_policy: SnapshotPolicy::Never,
@@ -475,7 +477,7 @@ impl<M: Machine> Inner<M> {
     /// Starts openraft on the opened files. In a group of one, returns when this node is the leader
     /// and has applied everything.
     async fn start_raft(&self) -> Result<(), StoreError> {
-        // Not from openraft's metrics, which do not contain the members yet.
+        // Read the membership from the log, because openraft's metrics do not contain it yet.
         let alone = self.is_alone_after(&self.log.entries_after(self.applied.last()).await?);
         let (last, _, vote) = self.log.ends();
         let is_pristine = last.is_none() && vote.is_none() && self.applied.last().is_none();
@@ -513,7 +515,7 @@ impl<M: Machine> Inner<M> {
         Ok(())
     }
 
-    /// The first disk error if there was one, else openraft's error.
+    /// Returns the first disk error if there was one, or else openraft's error.
     fn root_cause(&self, error: &dyn std::fmt::Display) -> StoreError {
         let fallback = || StoreError::Latched(format!("the replicated log has stopped: {error}"));
         self.store.first_error().unwrap_or_else(fallback)
@@ -568,7 +570,6 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Whether the node is the only voter.
 fn is_alone(membership: &Membership, node: u64) -> bool {
     membership.voter_ids().eq([node])
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 /// core. More are rejected with [`ProposeError::Full`](super::ProposeError::Full).
 pub const QUEUE_ITEMS_MAX: usize = 16_384;
 
-/// Bytes of commands that may wait to be written: half a second of a disk that writes 128 MiB/s.
-/// More are rejected in the same way.
+/// Maximum bytes of queued commands: half a second of a disk that writes 128 MiB/s. Further
+/// commands are rejected as `Full`.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 /// Commands in one log entry. openraft's cost per entry, about 20 µs, is negligible when shared by
 /// this many; more would only delay the last replies of a batch.
 pub const BATCH_COMMANDS_MAX: usize = 1 << POSITION_BITS;
 
-/// Bits of a command's position that hold its offset in its entry.
+/// The low bits of a command's position, which hold its offset within its log entry.
 pub const POSITION_BITS: u32 = 10;
 
 /// Bytes of commands in one log entry, unless a single command is larger.
@@ -35,32 +35,32 @@ pub const PUBLISH_COMMANDS_MAX: usize = 1_024;
 /// A checkpoint is written after this many commands.
 pub const CHECKPOINT_COMMANDS: u64 = 4_096;
 
-/// A checkpoint is also written when the pending records have this many bytes.
+/// A checkpoint is written when the pending records reach this many bytes.
 pub const CHECKPOINT_BYTES: usize = 8 << 20;
 
-/// A checkpoint is also written after this time, if anything has changed.
+/// A checkpoint is written after this time, if anything has changed.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Bytes of records that may wait for the next checkpoint while one is being written. Beyond it
 /// applying pauses, so that a slow disk fills the bounded queue and not the memory.
 pub const CHECKPOINT_WAITING_BYTES_MAX: usize = 32 << 20;
 
-/// Pending records and the kept log may each take this fraction of the memory limit, if that is
-/// less than their own limits; the log twice as much for a member that is catching up.
+/// Pending records and the retained log are each capped at the memory limit divided by this. While
+/// a member catches up, the log may take twice as much.
 pub const MEMORY_SHARE_DIVISOR: u64 = 16;
 
 /// Log entries kept after a checkpoint, for members that are behind.
 pub const LOG_KEEP_ENTRIES: u64 = 10_000;
 
-/// Bytes of these entries. Whichever limit is reached first applies.
+/// Bytes of log entries kept after a checkpoint. This limit or `LOG_KEEP_ENTRIES` applies,
+/// whichever is reached first.
 pub const LOG_KEEP_BYTES: u64 = 32 << 20;
 
 /// Bytes of entries kept while a responding member needs them, such as one that is receiving a
 /// snapshot. Without them it would need another snapshot, and might never catch up.
 pub const LOG_KEEP_CATCH_UP_BYTES: u64 = 256 << 20;
 
-/// Bytes of entries kept in a group of one, which has no other members. Bounds what a start must
-/// read again.
+/// Bytes of log entries kept in a single-member group. Bounds how much a startup must read.
 pub const LOG_KEEP_ALONE_BYTES: u64 = 1 << 20;
 
 /// Bytes of applied log entries kept in memory, for members that are slightly behind.
@@ -69,7 +69,7 @@ pub const LOG_CACHE_BYTES: usize = 4 << 20;
 /// Bytes of entries sent to a member in one message, unless a single entry is larger.
 pub const LOG_READ_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes of the log thread's buffer that are kept between commits: twice a usual batch of 64
+/// Capacity that the log thread's buffer keeps between commits: twice a typical batch of 64
 /// contents of 1 KiB.
 pub const LOG_BUFFER_BYTES: usize = 128 << 10;
 
@@ -89,8 +89,8 @@ pub const STORAGE_JOBS_MAX: usize = 64;
 /// order, so no written page is needed again.
 pub const STORE_CACHE_BYTES: usize = 4 << 20;
 
-/// Commands after which unused memory is returned to the system, once their checkpoint is written:
-/// a quarter of a checkpoint's commands leaves free blocks that the allocator would keep.
+/// Unused memory is returned to the system after this many commands, once their checkpoint is
+/// written. That many leave free blocks that the allocator would otherwise keep.
 pub const RELEASE_MEMORY_COMMANDS: u64 = CHECKPOINT_COMMANDS / 4;
 
 /// Bytes appended to the log after which its thread returns unused memory once it is idle.
@@ -118,9 +118,8 @@ pub const READERS_MAX: usize = 16;
 /// between them. `nacre.store.reserve-bytes` overrides it.
 pub const RESERVE_BYTES: u64 = 64 << 20;
 
-/// After a write failed because the disk was full, writes are accepted again only with at least
-/// this many free bytes. In any case free space must be a quarter above the reserve, so that the
-/// state does not alternate.
+/// Minimum free bytes before writes resume after a full disk. Free space must also be a quarter
+/// above the reserve, so that the state does not flap.
 pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 
 /// Interval of checking free space, and of checking whether a read-only node can accept writes.
@@ -157,7 +156,8 @@ pub const CONTROL_BYTES_MAX: usize = 16 << 10;
 /// Polling interval during a leadership transfer or membership change.
 pub const TRANSFER_POLL: Duration = Duration::from_millis(2);
 
-/// Voters and learners of a group, and pending invitations. More are rejected.
+/// Maximum members (voters and learners) of a group, and maximum pending invitations. More are
+/// rejected.
 pub const NODES_MAX: usize = 64;
 
 /// Messages queued between openraft's tasks; further senders wait.

@@ -31,7 +31,7 @@ struct Inner {
     progress: Rc<Progress>,
 }
 
-/// Writes that the log thread has not finished, and when it last finished one or became busy.
+/// Tracks the log thread's pending writes, and when it last finished one or became busy.
 #[derive(Debug, Default)]
 struct Progress {
     pending: Cell<usize>,
@@ -148,9 +148,6 @@ impl Log {
     }
 
     /// All entries after `applied`.
-    ///
-    /// # Errors
-    /// Disk errors; an entry written by a newer version.
     pub async fn entries_after(&self, applied: Option<LogId>) -> Result<Vec<Entry>, StoreError> {
         let read = self.clone().try_get_log_entries(applied.next_index()..).await;
         read.map_err(|error| StoreError::Corrupt(error.to_string()))
@@ -235,7 +232,7 @@ impl RaftLogReader<Types> for Log {
         };
         let entries = self.try_get_log_entries(start..end).await?;
         if entries.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
-            // Runs after the writes that were submitted before.
+            // Wait for all earlier writes: this empty job runs after them.
             self.0.store.log(|_| Ok(())).await?;
         }
         Ok(entries)
@@ -247,7 +244,8 @@ impl RaftLogReader<Types> for Log {
 }
 
 impl Log {
-    /// The existing part of a range: first index, and the index after the last.
+    /// Clamps a range to the existing entries. Returns the first index and the index after the
+    /// last.
     fn clamp(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let state = self.0.state.borrow();
         let from = match range.start_bound() {

@@ -121,7 +121,7 @@ pub struct Applied<M: Machine> {
 }
 
 impl<M: Machine> Applied<M> {
-    /// Call it after the machine was loaded from the checkpoint that ends at `checkpointed`.
+    /// Wraps a machine that was loaded from the checkpoint ending at `checkpointed`.
     pub fn new(
         store: Rc<Store>,
         log: Log,
@@ -164,8 +164,8 @@ impl<M: Machine> Applied<M> {
         *self.on_checkpoint.borrow_mut() = Some(Box::new(callback));
     }
 
-    /// Sets the durable checkpoint after the files were reopened. Records that wait are written
-    /// with the next one.
+    /// Sets the durable checkpoint after the files were reopened. Pending records are written with
+    /// the next checkpoint.
     pub fn reopened(&self, checkpointed: Option<LogId>) {
         self.checkpointed.set(checkpointed);
     }
@@ -204,9 +204,6 @@ impl<M: Machine> Applied<M> {
 
     /// Reads the current records of one table, in the order of `keys`: from those pending for the
     /// next checkpoint, else from the file. `read` runs on this core or on the storage thread.
-    ///
-    /// # Errors
-    /// Disk errors, or the error that `read` returns.
     pub async fn records<T: Send + 'static, E: Display>(
         &self,
         table: Table,
@@ -221,7 +218,8 @@ impl<M: Machine> Applied<M> {
             };
             keys.iter().map(newest).collect()
         };
-        // A checkpoint that is being written is complete when the thread starts this job.
+        // The thread runs jobs in order, so a checkpoint in progress completes before this job
+        // starts.
         let job = move |file: &mut StateFile| {
             let mut all = Vec::with_capacity(keys.len());
             for (at, pending) in pending.iter().enumerate() {
@@ -415,7 +413,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
 /// Builds a snapshot from the last checkpoint.
 pub struct CheckpointBuilder<M: Machine> {
     applied: Rc<Applied<M>>,
-    /// Write a checkpoint of everything applied first.
+    /// If true, a new checkpoint of everything applied is written first.
     fresh: bool,
 }
 

@@ -21,9 +21,9 @@ const VOTE_BYTES: usize = 17;
 pub enum Request {
     /// From the leader: log entries, or none as a heartbeat.
     Append(AppendEntriesRequest<Types>),
-    /// From a candidate.
+    /// A candidate's request for a vote.
     Vote(VoteRequest<Types>),
-    /// Would the member vote for this candidate? Changes nothing.
+    /// Asks whether the member would vote for this candidate. Changes no state.
     PreVote(VoteRequest<Types>),
     /// Starts a snapshot transfer; the chunks follow.
     SnapshotBegin {
@@ -47,10 +47,10 @@ pub enum Request {
     /// To the leader: adds the sender to the group, replacing any member with this address.
     Join {
         address: String,
-        /// The sender was a member before. If it is not one now, it was removed.
+        /// True if the sender was a member before. If it is not one now, it was removed.
         was_member: bool,
     },
-    /// Allows the node with this address to join, if it asks soon.
+    /// Allows the node at this address to join.
     Invite {
         address: String,
         /// The address of the member that it replaces.
@@ -64,7 +64,7 @@ pub enum Request {
     Revoke {
         address: String,
     },
-    /// From the leader: would the member accept a leadership transfer?
+    /// From the leader: asks whether the member would accept a leadership transfer.
     CanLead,
     /// From the leader: its lease ends, and the named member starts an election.
     TransferLeader(TransferLeaderRequest<Types>),
@@ -89,7 +89,7 @@ pub enum Response {
     Written(LogId),
     /// Another member leads; its id, if known.
     NotLeader(Option<u64>),
-    /// Why commands were not written, or may not have been.
+    /// The commands were not written, or may not have been, for this reason.
     Rejected(ProposeError),
     /// The request failed; the reason as a sentence.
     Failed(String),
@@ -162,8 +162,6 @@ impl Request {
         bytes.into()
     }
 
-    /// # Errors
-    /// The bytes are not a request, or are one from a newer version.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(truncated)?;
         Ok(match kind {
@@ -275,8 +273,6 @@ impl Response {
         bytes.into()
     }
 
-    /// # Errors
-    /// The bytes are not a response, or are one from a newer version.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(truncated)?;
         Ok(match kind {

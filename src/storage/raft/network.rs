@@ -108,7 +108,6 @@ struct Shared {
     last_responses: RefCell<BTreeMap<u64, Instant>>,
 }
 
-/// Another member.
 #[derive(Clone)]
 pub struct Peer {
     node: u64,
@@ -158,9 +157,6 @@ impl Peer {
     }
 
     /// Sends a request and decodes the response. A large request always uses the bulk channel.
-    ///
-    /// # Errors
-    /// There is no response, or it is invalid.
     pub async fn call(
         &self,
         channel: PeerChannel,
@@ -264,7 +260,8 @@ impl Peer {
     }
 }
 
-/// openraft waits before it retries a member that is unreachable.
+/// Converts a call error for openraft. An unsent request becomes `Unreachable`, so that openraft
+/// backs off before it retries.
 fn to_rpc_error(error: &CallError) -> RPCError<Types> {
     match error {
         CallError::NotSent(reason) => RPCError::Unreachable(Unreachable::from_string(reason)),

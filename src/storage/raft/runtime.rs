@@ -27,7 +27,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 /// The executor of the Raft core. Only tests create one through this type; the server's executors
-/// are created in `boot`, and openraft uses the one it runs on.
+/// are created in `startup`, and openraft uses the one it runs on.
 #[derive(Debug)]
 pub struct CoreRuntime;
 

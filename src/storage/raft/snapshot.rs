@@ -21,7 +21,7 @@ pub trait ChunkSource {
 
 /// The contents of a snapshot, and the totals that its sender declared.
 pub struct SnapshotStream {
-    /// Compared with the received chunks before they replace anything.
+    /// Expected totals, checked against the received chunks before the snapshot is installed.
     pub totals: Option<Totals>,
     pub chunks: Box<dyn ChunkSource>,
 }

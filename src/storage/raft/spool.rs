@@ -15,8 +15,8 @@ use std::pin::Pin;
 /// The associated data for encrypting chunks.
 const NAME: &str = "incoming.snapshot";
 
-/// Receives chunks. The file is anonymous, so two transfers never share it and a crash leaves
-/// nothing behind.
+/// Temporary file for the chunks of an incoming snapshot. The file is anonymous, so two transfers
+/// never share it and a crash leaves nothing behind.
 #[derive(Debug)]
 pub struct Spool {
     cipher: SmallFileCipher,
@@ -41,7 +41,7 @@ impl Spool {
         Ok(())
     }
 
-    /// The chunks, in the order in which they were added.
+    /// Returns a reader that yields the chunks in the order in which they were added.
     pub fn read(mut self) -> io::Result<SpoolReader> {
         let mut file = self.take_file()?;
         file.rewind()?;
@@ -95,7 +95,7 @@ mod tests {
     use openraft::AsyncRuntime;
 
     #[test]
-    fn dropping_abandoned_spool_keeps_new_one() {
+    fn dropping_abandoned_spool_does_not_affect_new_spool() {
         CoreRuntime::new(1).block_on(async {
             let new = || Spool::new(&std::env::temp_dir(), SmallFileCipher::default()).unwrap();
             let (mut abandoned, mut spool) = (new(), new());

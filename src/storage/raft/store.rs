@@ -36,10 +36,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use worker::{Job, Message, Results, Thread, Worker, WorkerState};
 
-/// All files of a store, of any version.
+/// Names of all store files, including those of earlier versions.
 pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file::NAME];
 
-/// Shared by the threads and the core.
+/// State shared by the storage threads and the Raft core.
 #[derive(Debug, Clone)]
 pub struct StoreContext {
     pub files: Arc<dyn Files>,
@@ -47,22 +47,22 @@ pub struct StoreContext {
     pub counters: Arc<Counters>,
 }
 
-/// The started storage threads, without open files. Created before the cores start, because a
-/// thread inherits the CPU affinity of its creator, then moved to the Raft core.
+/// The storage threads, started but without open files. They are spawned before the cores start,
+/// because a thread inherits the CPU affinity of its creator. This value then moves to the Raft
+/// core.
 #[derive(Debug)]
 pub struct Disk {
     shared: StoreContext,
     log: Thread<LogFile>,
     state: Thread<StateFile>,
-    /// Only if a checkpoint exists.
+    /// The thread that reads the checkpoint while it is being opened. `None` if there is no
+    /// checkpoint.
     early: Option<Thread<EarlyOpen>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
 }
 
 impl Disk {
-    /// # Errors
-    /// A thread or the eventfd cannot be created.
     pub fn start(files: Arc<dyn Files>) -> io::Result<Self> {
         let core_waker = Arc::new(CoreWaker::new(event_fd()?));
         // Sending a result never blocks: the queue holds one for every unfinished job.
@@ -74,7 +74,8 @@ impl Disk {
         let state = Thread::start("raft-state", StateFile::new(&shared), result_sender.clone())?;
         // If this check fails, opening the file will report the error.
         let has_state = shared.files.exists(state_file::NAME).unwrap_or(false);
-        // In a simulation there are no threads that could wait for each other.
+        // A simulation has no real threads, so the early reader and the state thread could not wait
+        // for each other.
         #[cfg(test)]
         let has_state = has_state && !executor::simulated::is_on();
         let early =
@@ -107,10 +108,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Takes over the threads, on the Raft core, and starts receiving their results.
-    ///
-    /// # Errors
-    /// The open-files limit is reached.
+    /// Creates the store on the Raft core and spawns the task that receives the storage threads'
+    /// results.
     pub fn new(disk: Disk) -> io::Result<Rc<Self>> {
         let Disk { shared, log, state, early, results, core_waker } = disk;
         let woken = Pollable::new(core_waker.descriptor()?)?;
@@ -131,7 +130,7 @@ impl Store {
         Ok(store)
     }
 
-    /// Delivers results until the store is closed and no job is unfinished.
+    /// Delivers job results until the store is closed and all jobs have finished.
     async fn listen(self: Rc<Self>) {
         while !(self.closed.get() && self.in_flight.borrow().is_empty()) {
             if self.drain() > 0 {
@@ -210,9 +209,6 @@ impl Store {
     }
 
     /// Runs a job on the [`EarlyOpen`] thread and waits for its result.
-    ///
-    /// # Errors
-    /// The job fails, or the thread has ended.
     pub async fn early<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,

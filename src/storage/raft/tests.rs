@@ -77,8 +77,8 @@ fn get(group: &Group<Toy>, key: &str) -> Option<String> {
     group.with(|toy| toy.values.get(key.as_bytes()).map(text))
 }
 
-/// The files that the next process finds after a kill: everything written, synced or not. A copy,
-/// because the killed node's threads still run in this process.
+/// Returns the files as the next process would find them after a kill: all writes, synced or not.
+/// They are copied because the killed node's threads still run in this process.
 fn after_kill(files: &SimFiles) -> SimFiles {
     files.copy()
 }

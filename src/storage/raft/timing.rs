@@ -8,8 +8,8 @@ use std::time::Duration;
 pub struct Timing {
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// The leader's lease. A follower starts an election when the lease has expired and a further
-    /// random time between [`election_min`](Self::election_min) and this one has passed.
+    /// Duration of the leader's lease. After it expires, a follower waits a random time between
+    /// [`election_min`](Self::election_min) and this value, then starts an election.
     pub election: Duration,
 }
 
@@ -46,19 +46,19 @@ impl Timing {
     }
 }
 
-/// Timeout of a request of this size. A broken connection fails its requests much earlier;
-/// resending on a connection that is merely slow would only add to its backlog.
+/// Timeout of an RPC with a request of `bytes` bytes. It is generous: a broken connection fails its
+/// requests much earlier, and resending on a slow one would only add to its backlog.
 pub fn rpc_timeout(bytes: usize) -> Duration {
     RPC_TIMEOUT + transfer_time(bytes)
 }
 
-/// Timeout of a write of this size while a quorum responds.
+/// Timeout of a write of `bytes` bytes, as long as a quorum is responsive.
 pub fn write_timeout(bytes: usize) -> Duration {
     WRITE_TIMEOUT + transfer_time(bytes)
 }
 
-/// How much longer a write of this size waits for a quorum or leader that has stopped responding.
-/// Hashing and syncing a large entry delays the heartbeats of the members that handle it.
+/// Extra time that a write of `bytes` bytes waits for an unresponsive quorum or leader. Hashing and
+/// syncing a large entry delays the heartbeats of the members that handle it.
 pub fn processing_time(bytes: usize) -> Duration {
     Duration::from_micros(bytes as u64)
 }

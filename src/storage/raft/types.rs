@@ -7,7 +7,8 @@ use std::any::Any;
 use std::fmt;
 
 openraft::declare_raft_types!(
-    /// One group; entries are bytes; members have a number and an address.
+    /// The openraft type configuration: entries are opaque bytes, and members have a numeric ID and
+    /// an address.
     pub Types:
         D = Batch,
         R = Reply,

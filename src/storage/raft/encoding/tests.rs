@@ -148,7 +148,7 @@ proptest! {
         let _ = take_stored_membership(bytes.clone());
         let _ = Totals::decode(bytes.clone());
         let _ = take_chunk(bytes.clone());
-        // Also with a valid checksum.
+        // Repeat with a valid checksum, so that the records are parsed.
         let mut chunk = crc32c::crc32c(&bytes).to_le_bytes().to_vec();
         chunk.extend_from_slice(&bytes);
         let _ = take_chunk(chunk.into());

@@ -20,9 +20,6 @@ const FREE_BYTES_MIN: u64 = 8 * BYTES;
 /// Deletes the ballast file if the disk is full, or creates it if there is plenty of space. Called
 /// before the store is opened, under the data directory's lock. On a file system that cannot
 /// preallocate there is no ballast file.
-///
-/// # Errors
-/// The directory cannot be created, or its file system does not report its free space.
 pub fn adjust(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(dir)?;
     let system = statvfs(dir)?;
@@ -46,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reserves_space_once() {
+    fn adjust_creates_ballast_file_and_is_idempotent() {
         let dir = std::env::temp_dir().join(format!("nacre-ballast-{}", std::process::id()));
         adjust(&dir).unwrap();
         let size = || fs::metadata(dir.join(NAME)).map(|file| file.len()).ok();

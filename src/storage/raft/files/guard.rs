@@ -7,8 +7,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether the store may still write. Shared by all files of a node: if the disk lost a page of one
-/// file, none of them may be written.
+/// Records a failed fsync. All files of a node share it: if the disk lost a page of one file, none
+/// of them may be written.
 #[derive(Debug, Default)]
 pub struct Health {
     sync_failed: AtomicBool,
@@ -26,7 +26,7 @@ impl Health {
     }
 }
 
-/// A file as redb and the log use it.
+/// A storage backend that records metrics and rejects writes after a failed fsync.
 #[derive(Debug)]
 pub struct GuardedFile {
     inner: Box<dyn StorageBackend>,

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Size of the blocks that are kept in memory: redb's page size.
 const BLOCK_BYTES: u64 = 4_096;
 
-/// A file with its changes in memory. Memory grows with what redb writes during a repair, which are
-/// its free lists and not its contents.
+/// A copy-on-write view of a file. Its memory grows only with what redb writes during a repair: the
+/// free lists, not the contents.
 #[derive(Debug)]
 pub struct Overlay {
     base: Box<dyn StorageBackend>,
@@ -126,7 +126,7 @@ mod tests {
     use redb::backends::InMemoryBackend;
 
     #[test]
-    fn reads_through_and_keeps_writes_in_memory() {
+    fn overlay_reads_through_and_keeps_writes_in_memory() {
         let base = InMemoryBackend::new();
         base.set_len(10_000).unwrap();
         base.write(4_000, &[7; 200]).unwrap();

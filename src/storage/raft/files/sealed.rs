@@ -179,7 +179,7 @@ pub fn encrypt(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Resu
             copy(&*from.open(name)?, &*to.create(name)?)?;
         }
     }
-    // Empty files are markers.
+    // Recreate the marker files, which are empty.
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if entry.metadata()?.len() == 0 {
@@ -235,9 +235,8 @@ mod tests {
     }
 
     proptest! {
-        /// Any sequence of writes reads back as it would from a plain file.
         #[test]
-        fn behaves_like_plain_file(
+        fn sealed_file_reads_back_writes_like_a_plain_file(
             writes in prop::collection::vec((0_usize..5_000, 1_usize..2_000, any::<u8>()), 1..20),
             reads in prop::collection::vec((0_usize..7_000, 0_usize..2_000), 1..20),
         ) {

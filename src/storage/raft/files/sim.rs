@@ -75,7 +75,7 @@ impl SimFile {
         Self { current: bytes.clone(), durable: bytes, ..Self::default() }
     }
 
-    /// A successful fsync: all pending writes reach the disk.
+    /// Simulates a successful fsync: all pending writes reach the disk.
     fn write_out(&mut self) {
         for op in std::mem::take(&mut self.pending) {
             tear(&mut self.durable, &op, 100, &mut Seed(0));
@@ -83,8 +83,8 @@ impl SimFile {
         debug_assert!(!self.unwritten.is_empty() || self.durable == self.current);
     }
 
-    /// A failed fsync: some writes reach the disk, the others only count as written. Changes of the
-    /// length always reach it, because the file system handles its metadata itself.
+    /// Simulates a failed fsync: some writes reach the disk, and the rest are only marked clean.
+    /// Length changes always reach it, because the file system handles its metadata itself.
     fn fail(&mut self, seed: &mut Seed) {
         for op in std::mem::take(&mut self.pending) {
             match &op {
@@ -178,7 +178,7 @@ impl SimFiles {
     /// The disk after a power cut: each sector that was not fsynced may be lost.
     pub fn after_power_cut(&self, seed: &mut Seed) -> SimFiles {
         let sim = self.0.lock().unwrap();
-        // In some power cuts nearly nothing is lost, in some nearly everything.
+        // The percentage of unsynced sectors that survive varies between power cuts.
         let odds = [0, 5, 50, 95, 100][seed.below(5) as usize];
         let mut files = BTreeMap::new();
         for (name, file) in &sim.files {

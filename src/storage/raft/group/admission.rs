@@ -43,7 +43,8 @@ impl Admission {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Runs on every member, because any of them may be the leader when the node joins.
+    /// Records an invitation. Runs on every member, because any of them may be the leader when the
+    /// node joins.
     pub(super) fn invite(
         &self,
         raft: &OpenRaft<M>,
@@ -91,7 +92,8 @@ impl<M: Machine> Inner<M> {
         let mut replaced =
             self.admission.invited.borrow().get(&address).cloned().unwrap_or_default();
         replaced.retain(|other| *other != node && members.get_node(other).is_some());
-        // Another member with this address has lost its data, unless it was found elsewhere.
+        // Another member recorded at this address has lost its data and is replaced, unless it was
+        // found at another address.
         let is_lost =
             |other: &u64| *other != node && self.peers.address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
@@ -101,8 +103,8 @@ impl<M: Machine> Inner<M> {
         self.promote(raft, node, replaced).await
     }
 
-    /// A member at whose address another member has responded since. When addresses are reused,
-    /// the node that lost this member's data comes back at a different one.
+    /// Finds a member whose address has since been taken over by another member. When addresses are
+    /// reused, the node that lost this member's data returns at a different address.
     fn displaced(&self, members: &Membership) -> Option<u64> {
         let seen = |node: u64| match node == self.identity.node {
             true => Some(now()),
@@ -188,7 +190,8 @@ impl<M: Machine> Inner<M> {
         Ok(Response::Done)
     }
 
-    /// Makes a learner a voter once it has on disk what was committed before its request.
+    /// Promotes a learner to voter once it has stored every entry that was committed before its
+    /// request.
     async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
         let committed = self.applied.last().index();
         let has_data = |node: u64| Self::matched(raft, node) >= committed;
@@ -239,7 +242,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Promotes and removes members, together with other `changes`, if a quorum of the resulting
-    /// voters responds. Earlier responses do not count: a member may just have failed.
+    /// voters responds. Only new responses count, because a member may have just failed.
     async fn change_voters(
         &self,
         raft: &OpenRaft<M>,

@@ -41,7 +41,7 @@ impl<M: Machine> Group<M> {
         self.0.applied.try_with(read)
     }
 
-    /// Empty while the Raft instance is not running.
+    /// Returns the current members; empty while the Raft instance is not running.
     pub fn roster(&self) -> Roster {
         let Some(raft) = &*self.0.raft.borrow() else { return Roster::default() };
         let metrics = raft.metrics();
@@ -69,7 +69,7 @@ impl<M: Machine> Group<M> {
         let responses = self.query(peers, || Request::MaxVersion).await.into_iter();
         let version = |(node, response)| match response {
             Response::MaxVersion(version) => Some((node, version)),
-            // Releases of the initial version do not know the request.
+            // Releases at the initial version reject this request as unknown.
             Response::Failed(_) => Some((node, version::INITIAL)),
             _ => None,
         };

@@ -11,8 +11,8 @@ use crate::raft::messages::Request;
 use crate::raft::types::{LogId, term_of};
 
 impl<M: Machine> Inner<M> {
-    /// Whether this is a leader's request that must be rejected. Once one was, all are, until a
-    /// restart.
+    /// Returns true if a leader's request must be rejected because its log has forked. After the
+    /// first such request, all are rejected until a restart.
     pub(super) fn rejects_as_forked(&self, request: &Request) -> bool {
         let (vote, id, entries) = match request {
             Request::Append(request) => (&request.vote, request.prev_log_id, &request.entries[..]),
@@ -31,7 +31,8 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Whether two entries cannot be in one log, in which terms never decrease.
+/// Returns true if two entries cannot belong to the same log, given that terms never decrease in a
+/// log.
 fn contradicts(one: &LogId, other: &LogId) -> bool {
     (one.index() <= other.index() && term_of(one) > term_of(other))
         || (one.index() >= other.index() && term_of(one) < term_of(other))
@@ -43,7 +44,7 @@ mod tests {
     use crate::raft::types::log_id;
 
     #[test]
-    fn entries_contradict_if_their_terms_and_indexes_are_ordered_differently() {
+    fn entries_contradict_if_term_and_index_order_disagree() {
         for (term, index, expected) in [
             (2, 10, false),
             (1, 9, false),

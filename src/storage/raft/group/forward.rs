@@ -84,8 +84,8 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Returns the entry that the leader wrote, or `None` if nothing was written and another attempt
-/// may succeed.
+/// Sends a batch to the leader. Returns the written entry's id, or `None` if nothing was written
+/// and a retry may succeed.
 async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
     let request = Request::Propose(batch.clone());
     match leader.call(PeerChannel::Control, &request, write_timeout(batch.0.len())).await {

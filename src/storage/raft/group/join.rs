@@ -15,17 +15,17 @@ use std::io;
 /// A node's membership as of its last applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinStatus {
-    /// It is a voter, recorded with its current address.
+    /// The node is a voter, recorded with its current address.
     Member,
-    /// It is a voter, recorded with another address.
+    /// The node is a voter, recorded with another address.
     Moved,
-    /// It is not a voter yet, or is waiting for other nodes to form the cluster.
+    /// The node is not a voter yet, or is waiting for other nodes to form the cluster.
     Unknown,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JoinError {
-    /// A committed membership that is newer than this node's own does not contain it.
+    /// This node is missing from a committed membership that is newer than its own.
     Removed,
     /// A member with this node's id is running at this address.
     Duplicate(String),
@@ -64,11 +64,9 @@ impl fmt::Display for AdminError {
 impl std::error::Error for AdminError {}
 
 impl<M: Machine> Group<M> {
-    /// Asks the leader, which is this node or one of `others`, for the next step towards being a
-    /// voter at the current address. A member repeats it to learn of its removal.
-    ///
-    /// # Errors
-    /// There is no leader, or it rejects the request.
+    /// Sends a join request to the leader, which is this node or one of `others`. Each request is
+    /// one step towards being a voter at the current address. Members repeat it to detect their
+    /// removal.
     pub async fn join(&self, others: &[(u64, String)]) -> Result<(), JoinError> {
         let inner = &self.0;
         let address = inner.settings.address.clone();
@@ -172,7 +170,7 @@ impl<M: Machine> Group<M> {
         self.0.call_leader(|| Request::Remove { address: member.to_owned() }).await
     }
 
-    /// Makes the voter at this address the leader. Returns when it is.
+    /// Transfers leadership to the voter at `address`, and waits until it is the leader.
     ///
     /// # Errors
     /// There is no leader, no such member, or it cannot take over.
@@ -242,7 +240,7 @@ impl<M: Machine> Inner<M> {
             if let Some((node, peer)) = raft.and_then(|raft| self.leader(&raft)) {
                 match self.call(node, peer.address(), request()).await {
                     Ok(Response::Done) => return Ok(()),
-                    // The text with which version 1 rejects a request.
+                    // Version 1 rejects an unknown request with this text.
                     Ok(Response::Failed(reason)) if reason.contains("request of unknown kind") => {
                         return Err(AdminError(
                             "the leader's version does not support this".into(),

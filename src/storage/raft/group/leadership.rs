@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
-    /// Why the node as a whole should not be the leader.
+    /// The reason, from outside the Raft group, why this node should not be the leader.
     ineligible: Cell<Option<&'static str>>,
     is_transferring: Cell<bool>,
-    /// New writes wait, so that none is in flight when the leader changes.
+    /// While set, new writes wait, so that none is in flight when the leader changes.
     is_paused: Cell<bool>,
 }
 
@@ -69,7 +69,8 @@ impl<M: Machine> Group<M> {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Runs until the group has stopped.
+    /// Performs the leader's periodic duties until the group stops: heartbeats, stepping down, and
+    /// finishing interrupted membership changes.
     ///
     /// Heartbeats are triggered here because openraft uses its heartbeat interval as their timeout
     /// too, which would limit the round-trip time between members to that interval.
@@ -102,7 +103,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Why this member should not be the leader, if there is a reason.
+    /// Returns the reason why this member should not be the leader, if any.
     fn unfit_to_lead(&self) -> Option<&'static str> {
         match &*self.state.borrow() {
             State::Ok if self.log.stalled_for() >= self.settings.timing.disk_timeout() => {
@@ -170,7 +171,8 @@ impl<M: Machine> Inner<M> {
         }
         let term = raft.metrics().borrow_watched().current_term;
         raft.trigger().transfer_leader(target).await.map_err(|_| TransferError::NotElected)?;
-        // Based on incoming requests, because openraft blocks if the disk hangs.
+        // Detect the new leader from its incoming requests, because openraft blocks if the disk
+        // hangs.
         let is_replaced = || self.has_leader_contact_after(term);
         let is_target =
             || to.is_none() || self.leader(raft).is_some_and(|(node, _)| node == target);
@@ -219,8 +221,9 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// A leader without a quorum sends heartbeats only in every other `period`. Otherwise the followers
-/// that it still reaches would never vote for a member that can form a quorum with them.
+/// Returns true if the leader should send a heartbeat. Without a quorum it sends them only in every
+/// other `period`; otherwise the followers that it still reaches would never vote for a member that
+/// can form a quorum with them.
 fn is_heartbeat_due(quorum_at: Instant, period: Duration) -> bool {
     ((now() - quorum_at).as_millis() / period.as_millis()).is_multiple_of(2)
 }

@@ -16,7 +16,6 @@ use openraft::async_runtime::{AsyncRuntime, WatchReceiver};
 use std::rc::Rc;
 
 impl<M: Machine> Inner<M> {
-    /// Runs until the group stops.
     pub(super) async fn run_maintenance(self: Rc<Self>) {
         let ticks_per_checkpoint =
             CHECKPOINT_INTERVAL.as_millis() / MAINTENANCE_INTERVAL.as_millis();
@@ -117,7 +116,7 @@ impl<M: Machine> Inner<M> {
         self.reported_checkpoint.set(None);
         let raft = self.raft.borrow_mut().take();
         if let Some(raft) = raft {
-            // It has stopped already, or stops now.
+            // Ignore errors, because openraft may have stopped already.
             let _ = raft.shutdown().await;
         }
         let opened = self.applied.while_held(async {
@@ -154,7 +153,7 @@ impl<M: Machine> Inner<M> {
         self.trimming.set(false);
     }
 
-    /// The index of the last log entry that need not be kept.
+    /// Returns the highest log index that may be purged, if any.
     fn purge_point(&self, raft: &OpenRaft<M>) -> Option<u64> {
         let checkpointed = raft.metrics().borrow_watched().snapshot.index()?;
         let members = Self::membership(raft);

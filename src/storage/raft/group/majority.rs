@@ -25,7 +25,7 @@ pub(super) struct LeaderContact {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Records a request on arrival, because handling it may block on this node's disk.
+    /// Records a leader's request on arrival, because handling it may block on this node's disk.
     pub(super) fn record_leader_contact(&self, request: &AppendEntriesRequest<Types>) {
         let term = request.vote.leader_id.term;
         if self.leader_contact.get().is_none_or(|last| last.term <= term) {
@@ -88,7 +88,8 @@ impl<M: Machine> Inner<M> {
         with_timeout(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
     }
 
-    /// Resolves when this member has had no leader for as long as a write of this size waits.
+    /// Resolves when this member has had no leader for the leader timeout plus the processing time
+    /// of `bytes`.
     pub(super) async fn no_leader(&self, raft: &OpenRaft<M>, bytes: usize) {
         let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
         absent_for(grace, || self.leader(raft).is_some()).await;
@@ -97,11 +98,12 @@ impl<M: Machine> Inner<M> {
     /// Resolves when `leader` is no longer this member's leader, and a write of this size that was
     /// sent to it should be given up. It may have been committed.
     pub(super) async fn leader_lost(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
-        // A leader that has handed over still sends its responses.
+        // Allow a grace period, because a leader that has handed over still sends its responses.
         let grace = self.settings.timing.election_min();
         let current = || self.leader(raft).map(|(node, _)| node);
         let unreachable = absent_for(grace + processing_time(bytes), || current() == Some(leader));
-        // Later writes wait behind this one, so its size does not count once a successor is known.
+        // Once a successor is known, allow no extra time for the write's size, because later writes
+        // wait behind it.
         let replaced = absent_for(grace, || current().is_none_or(|node| node == leader));
         future::or(unreachable, replaced).await;
     }

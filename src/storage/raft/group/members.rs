@@ -100,8 +100,8 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// False if the member `node` is known to be elsewhere. The sender may then be a copy of it,
-    /// and must not be elected in its name.
+    /// Returns false if the member `node` is known to be at another address. The sender may then be
+    /// a clone of it, and must not be elected under its id.
     fn is_at(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
         let members = Self::membership(raft);
         let recorded = members.membership().get_node(&node);
@@ -109,7 +109,7 @@ impl<M: Machine> Inner<M> {
     }
 
     async fn receive_chunk(&self, from: u64, chunk: Bytes) -> Response {
-        // Taken out while it is written, so that no borrow is held.
+        // Take the snapshot out of the `RefCell`, so that no borrow is held across the await.
         let partial = self.incoming.0.take();
         let Some(mut partial) = partial.filter(|partial| partial.from == from) else {
             return failed("received a snapshot chunk, but no snapshot transfer is in progress");

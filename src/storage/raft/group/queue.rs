@@ -153,7 +153,8 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Why commands are currently rejected, if they are. Counts the rejection.
+    /// Returns the error with which commands are currently rejected, if any, and counts the
+    /// rejection.
     pub(super) fn rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, cause) = match &*self.state.borrow() {
@@ -280,7 +281,7 @@ impl<M: Machine> Inner<M> {
         match error {
             ProposeError::NoLeader(_) => counters.refused_no_leader.add(commands),
             ProposeError::Interrupted(_) => counters.interrupted.add(commands),
-            // Counted by the leader.
+            // The leader counts the other errors.
             _ => {}
         }
     }

@@ -59,7 +59,7 @@ pub struct Status {
     pub invitations: BTreeMap<String, BTreeSet<u64>>,
     /// Index of the entry that set `members`.
     pub membership_index: Option<u64>,
-    /// Id, address, and whether the member votes.
+    /// Each member's id, address, and whether it is a voter.
     pub members: Vec<(u64, String, bool)>,
     /// Index of the last entry in the log.
     pub last_log: Option<u64>,

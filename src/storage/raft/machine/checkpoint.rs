@@ -87,7 +87,7 @@ impl<M: Machine> Applied<M> {
         self.pending_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
     }
 
-    /// Whether enough has changed for a checkpoint.
+    /// Returns true if enough commands or bytes are pending to write a checkpoint.
     pub(super) fn is_due(&self) -> bool {
         let pending = self.pending.borrow();
         pending.commands >= CHECKPOINT_COMMANDS || pending.bytes >= CHECKPOINT_BYTES
@@ -128,7 +128,7 @@ impl<M: Machine> Applied<M> {
         .await;
     }
 
-    /// Writes a checkpoint of everything applied, after one that is being written.
+    /// Waits for any checkpoint in progress, then writes one of everything applied.
     pub async fn checkpoint_now(&self) -> Result<(), StoreError> {
         self.hold().await;
         self.write_checkpoint().await
@@ -163,7 +163,8 @@ impl<M: Machine> Applied<M> {
         self.write_changes(self.take_changes()).await.map(drop)
     }
 
-    /// Call it after [`hold`](Self::hold), and pass the result to `write_changes`.
+    /// Takes the pending changes. Call it after [`hold`](Self::hold), and pass the result to
+    /// `write_changes`.
     pub(super) fn take_changes(&self) -> Changes {
         let (records, commands) = self.pending.borrow_mut().take();
         Changes { records, commands, last: self.last.get(), membership: self.membership() }
@@ -176,8 +177,8 @@ impl<M: Machine> Applied<M> {
             let result = file.checkpoint(&mut records, last, membership);
             Ok((result, records))
         };
-        // If the thread has ended, the records are lost, but then nothing is written any more
-        // either.
+        // If the thread has ended, the records are lost. That is harmless, because nothing is
+        // written any more.
         let (result, records) =
             self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
         match &result {

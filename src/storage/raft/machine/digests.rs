@@ -40,8 +40,8 @@ impl Digests {
     }
 }
 
-/// Removes what depends on the release that wrote a record. History rows exist in two formats, one
-/// with the content inline, so only their number is comparable.
+/// Removes the parts of the totals that depend on the release that wrote a record. History rows
+/// exist in two formats, one with the content inline, so only their number is comparable.
 fn canonical(mut totals: Totals) -> Totals {
     totals.0.remove(&(Table::HistoryRow as u8));
     if let Some(history) = totals.0.get_mut(&(Table::History as u8)) {
@@ -62,7 +62,7 @@ impl<M: Machine> Applied<M> {
         this.digests.in_progress.set(true);
         let (applied, changes) = (this.clone(), this.take_changes());
         executor::spawn(async move {
-            // The store records an error, and the group acts on it.
+            // On failure the store records the error, and the group handles it.
             if let Ok(totals) = applied.write_changes(changes).await {
                 applied.digests.push(index, canonical(totals));
             }

@@ -16,9 +16,6 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{Snapshot, storage};
 
 /// Loads the checkpoint into a machine.
-///
-/// # Errors
-/// Disk errors; an invalid record; contents that differ from the checkpoint's totals.
 pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
     let read = |cursor, totals| store.state(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
@@ -31,7 +28,7 @@ pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Stor
 pub struct Opened {
     pub identity: Identity,
     pub head: Head,
-    /// Its records are already loaded into the machine.
+    /// True if the checkpoint's records are already loaded into the machine.
     pub is_loaded: bool,
 }
 
@@ -50,7 +47,7 @@ pub async fn open<M: Machine>(
     let (verified, waiter) = Verified::new();
     let opening = store.state(move |file| file.open(fresh, may_create, Some(verified)));
     let (opened, read) = zip(opening, read_early(store, machine, waiter)).await;
-    // Must end before anything is written.
+    // The early read must end before anything is written to the file.
     store.end_early().await;
     let (identity, head) = opened?;
     let is_loaded = read.is_ok_and(|early| early == head);
@@ -74,10 +71,11 @@ async fn read_early<M: Machine>(
     Ok(head)
 }
 
-/// Called when the whole checkpoint was loaded.
+/// Completes loading, after the whole checkpoint has been read.
 pub fn finish(machine: &mut impl Machine) {
     machine.loaded();
-    // The chunks were allocated on one thread and freed on another.
+    // Release the chunks' memory explicitly, because they were allocated on one thread and freed on
+    // another.
     memory::release_free_pages();
 }
 
@@ -91,7 +89,7 @@ async fn load_all<F: Future<Output = Result<RecordBatch, StoreError>>>(
         let (records, cursor, totals) = chunk;
         let Some(cursor) = cursor else { return load_records(&mut load, records) };
         let next = read(Some(cursor), totals);
-        // Polled first, so that reading and loading run in parallel.
+        // Poll the read first, so that reading and loading run in parallel.
         let (next, loaded) = zip(next, async { load_records(&mut load, records) }).await;
         loaded?;
         chunk = next?;
@@ -107,7 +105,7 @@ fn load_records(
         let key = record.key.clone();
         load(record).map_err(|error| {
             let key = key.escape_ascii();
-            // Its checksum is correct, so it is not corrupt.
+            // The record's checksum is correct, so it is unsupported rather than corrupt.
             StoreError::unsupported(format_args!(
                 "cannot load record {key} of table {table:?}: {error}"
             ))
@@ -165,8 +163,8 @@ impl<M: Machine> Applied<M> {
         Ok(())
     }
 
-    /// Holds the borrow across awaits: openraft installs and applies in one task, and other tasks
-    /// use [`Applied::try_with`].
+    /// Reloads the machine from the checkpoint. Holding the borrow across awaits is safe: openraft
+    /// installs and applies in one task, and other tasks use [`Applied::try_with`].
     #[allow(clippy::await_holding_refcell_ref)]
     async fn reload(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();
@@ -178,10 +176,7 @@ impl<M: Machine> Applied<M> {
         load(&self.store, &mut *machine).await
     }
 
-    /// A snapshot of the checkpoint that is on the disk now.
-    ///
-    /// # Errors
-    /// Disk errors; too many snapshots are being read.
+    /// Opens a snapshot of the checkpoint on disk. Fails if too many snapshots are being read.
     pub(in crate::raft) async fn open_snapshot(
         &self,
     ) -> Result<SnapshotOf<Types, SnapshotStream>, StoreError> {

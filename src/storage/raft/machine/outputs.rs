@@ -10,7 +10,8 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-/// Entries whose outputs are retained. The outcome of an older one is reported as unknown.
+/// Maximum entries whose outputs are retained. The outcome of an older entry is reported as
+/// unknown.
 const ENTRIES_MAX: usize = 1_024;
 
 /// The outputs of the most recently applied entries, retained only while there are waiters.
@@ -48,7 +49,7 @@ impl<A: Clone> RecentOutputs<A> {
         recent.push_back((id, outputs));
     }
 
-    /// Readers see everything up to `last`.
+    /// Records that readers see every entry up to `last`, and wakes the waiters.
     pub fn settled(&self, last: Option<LogId>) {
         self.settled.set(last);
         self.wakers.borrow_mut().wake();

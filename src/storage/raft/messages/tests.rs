@@ -117,7 +117,6 @@ fn membership_wire_format_is_stable() {
     assert!(matches!(version_1, Ok(Response::Removed(None))));
 }
 
-/// No input from another node may cause a panic.
 #[test]
 fn truncated_and_corrupt_messages_never_panic() {
     let all = requests().into_iter().map(|request| request.encode());

@@ -22,8 +22,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::{fmt, io};
 
-/// Signals once that every page of the file was read and has the right checksum. Dropped without a
-/// signal if a page is corrupt, or if nothing had to be checked.
+/// One-shot signal that every page of the file has a valid checksum. Dropped without signalling if
+/// a page is corrupt or no check was needed.
 #[derive(Debug)]
 pub struct Verified {
     signal: SyncSender<()>,
@@ -31,8 +31,8 @@ pub struct Verified {
     rolled_back: Cell<bool>,
 }
 
-/// Waits for the signal of [`Verified`]. Until this is dropped, the thread that opens the file
-/// waits, so nothing in it changes, not even its header.
+/// Receiver of the [`Verified`] signal. The thread that opens the file blocks until this value is
+/// dropped, so the file, including its header, stays unchanged.
 #[derive(Debug)]
 pub struct VerifiedWaiter {
     signal: Receiver<()>,
@@ -40,7 +40,7 @@ pub struct VerifiedWaiter {
 }
 
 impl Verified {
-    /// redb's progress value after which all pages have been checked: its second pass begins.
+    /// redb's repair progress at the start of its second pass, when all pages have been checked.
     const PAGES_CHECKED: f64 = 0.5;
 
     pub fn new() -> (Self, VerifiedWaiter) {
@@ -59,13 +59,14 @@ impl Verified {
         }
         let is_verified = progress >= Self::PAGES_CHECKED && !self.rolled_back.get();
         if is_verified && self.signal.try_send(()).is_ok() {
-            // Wait until the reader has opened the file, about a millisecond, or has failed to.
+            // Wait until the reader has opened the file or failed. This takes about a millisecond.
             let _ = self.opened.recv();
         }
     }
 }
 
-/// The file, opened with an [`Overlay`] on a thread of its own: it is never changed.
+/// Reader of `state.redb` on a dedicated thread. It opens the file through an [`Overlay`], so the
+/// file is never modified.
 pub struct EarlyOpen {
     files: Arc<dyn Files>,
     open: Option<Database>,
@@ -83,12 +84,12 @@ impl EarlyOpen {
         Self { files: shared.files.clone(), open: None, closed: Arc::default() }
     }
 
-    /// Waits until the pages were checked, then opens the file if it needs no repair, which is so
-    /// if its last commit was a checkpoint.
+    /// Waits for the page verification, then opens the file if it needs no repair, i.e. if its last
+    /// commit was a checkpoint.
     ///
     /// # Errors
-    /// The file cannot be read early. All errors here are [`StoreError::Rejected`] and have no
-    /// consequences.
+    /// The file cannot be read early. The error is always [`StoreError::Rejected`] and is not
+    /// fatal.
     pub fn open(&mut self, waiter: VerifiedWaiter) -> Result<Head, StoreError> {
         waiter.signal.recv().map_err(|_| rejected("page verification failed"))?;
         let file = self.files.open(state_file::NAME).map_err(rejected)?;
@@ -101,7 +102,7 @@ impl EarlyOpen {
         self.read(|txn| read_head(&txn.open_table(META)?))
     }
 
-    /// As [`StateFile::load`](super::StateFile::load).
+    /// Reads the next batch of records, like [`StateFile::load`](super::StateFile::load).
     pub fn load(
         &mut self,
         cursor: Option<Cursor>,

@@ -47,7 +47,7 @@ const TEMP_NAME: &str = "log.wal.new";
 #[derive(Debug)]
 pub struct OpenedLog {
     pub identity: Identity,
-    /// The file was created just now.
+    /// True if the file did not exist and was just created.
     pub is_new: bool,
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
@@ -55,7 +55,7 @@ pub struct OpenedLog {
     pub entries: Vec<StoredEntry>,
 }
 
-/// The log file, on its thread.
+/// The log file. Used only on the log thread.
 #[derive(Debug)]
 pub struct LogFile {
     shared: StoreContext,
@@ -77,8 +77,8 @@ impl LogFile {
         Ok(files.exists(NAME)? || files.exists(legacy::NAME)?)
     }
 
-    /// Opens the file. Creates it with this identity if it does not exist, unless there is a
-    /// checkpoint: then the log was lost.
+    /// Opens the file, or creates it with `new_identity` if it does not exist. A missing log is an
+    /// error if a checkpoint exists (`has_state`), because the log was then lost.
     ///
     /// # Errors
     /// Disk errors; another format; a gap between entries; a wrong checksum.
@@ -112,7 +112,7 @@ impl LogFile {
         let opened = created.and_then(|()| self.open_existing(!exists && legacy_log.is_none()));
         let opened = opened.map_err(|file_error| self.first_error.record("open", file_error))?;
         if has_legacy {
-            // The log is complete in the new file; the old one only takes space.
+            // The new file holds the complete log, so delete the legacy file.
             self.shared
                 .files
                 .remove(legacy::NAME)
@@ -151,8 +151,8 @@ impl LogFile {
         Ok(OpenedLog { identity, is_new, vote, purged, entries })
     }
 
-    /// Creates the file under a temporary name, copies the contents of an older log if there is
-    /// one, and renames it. So the file exists completely or not at all.
+    /// Creates the file atomically: writes it under a temporary name, copies the legacy log into it
+    /// if there is one, and renames it.
     fn create(
         &mut self,
         identity: Identity,
@@ -188,13 +188,13 @@ impl LogFile {
         self.open(Identity { node: 0, cluster: 0 }, true)
     }
 
-    /// Appends entries. They are on the disk when this returns.
+    /// Appends entries and syncs them to disk.
     pub fn append(&mut self, entries: &[StoredEntry]) -> Result<(), StoreError> {
         self.handled_bytes += entries.iter().map(StoredEntry::len).sum::<usize>();
         self.write("append", |open| open.append(entries))
     }
 
-    /// Saves a vote. It is on the disk when this returns.
+    /// Saves a vote and syncs it to disk.
     pub fn save_vote(&mut self, vote: &Vote) -> Result<(), StoreError> {
         self.write("vote", |open| {
             open.begin()?;
@@ -217,16 +217,17 @@ impl LogFile {
         })
     }
 
-    /// Purges entries up to this one, so that their slots can be reused. This is written with the
-    /// next commit; after a crash before that, the entries are still there.
+    /// Purges entries up to `upto`, so that their slots can be reused. The purge is persisted with
+    /// the next commit; a crash before then restores the entries.
     pub fn purge(&mut self, upto: LogId) {
         if let Some(open) = &mut self.open {
             open.purge(upto);
         }
     }
 
-    /// Purges up to an entry that the log does not have, because a snapshot was installed and the
-    /// log continues after it. This must be on the disk before anything is appended.
+    /// Purges up to `upto` and syncs immediately. Used after a snapshot installation, when the log
+    /// continues after an entry that it does not contain. The purge must be durable before the next
+    /// append.
     pub fn purge_now(&mut self, upto: LogId) -> Result<(), StoreError> {
         self.write("purge", |open| {
             open.purge(upto);
@@ -254,7 +255,8 @@ impl LogFile {
             return Ok(());
         }
         let closed = self.write("close", |open| {
-            // A separate commit, so that an unreadable close marker corrupts nothing else.
+            // Write the close marker in a separate commit, so that a torn marker corrupts nothing
+            // else.
             open.begin()?;
             open.commit()?;
             open.record(Kind::Closed, 0, &[])?;
@@ -305,15 +307,14 @@ struct OpenLog {
     purged: Option<LogId>,
     /// The last purge is not on the disk yet.
     purge_unsaved: bool,
-    /// The disk has an incomplete entry with this index. It must be truncated before the next entry
-    /// is written.
+    /// Index of an incomplete entry on disk, which must be truncated before the next append.
     torn_from: Option<u64>,
     rows: VecDeque<RowLocation>,
     slots: VecDeque<Slot>,
-    /// Unused slots of the file, and the number of all slots.
+    /// Unused slots of the file. `slot_count` is the total number of slots.
     free: BTreeSet<u32>,
     slot_count: u32,
-    /// The offset of the next commit in the last slot, and its number.
+    /// Offset of the next commit in the last slot. `next_commit` is that commit's sequence number.
     next_offset: usize,
     next_commit: u64,
     /// The buffer of the next commit, which begins with space for its header.
@@ -390,7 +391,8 @@ impl OpenLog {
         }
     }
 
-    /// Adds the records that must come before all others of a commit.
+    /// Starts a commit with the pending truncate and purge records, which must precede all other
+    /// records.
     fn begin(&mut self) -> Result<(), FileError> {
         if let Some(from) = self.torn_from.take() {
             self.record(Kind::Truncate, from, &[])?;
@@ -410,8 +412,8 @@ impl OpenLog {
         Ok(())
     }
 
-    /// Makes sure that a record of this size fits into the slot; else writes the commit and begins
-    /// a new slot.
+    /// Ensures space for a record of `bytes` bytes. If the current slot is too full, writes the
+    /// commit and starts a new slot.
     fn reserve(&mut self, bytes: usize) -> Result<(), FileError> {
         let needed = self.buffer.len() + RECORD_HEAD_BYTES + bytes;
         if needed > self.head.slot_bytes - self.next_offset {
@@ -421,7 +423,7 @@ impl OpenLog {
         Ok(())
     }
 
-    /// Writes the buffered commit, if there is one. It is on the disk when this returns.
+    /// Writes and syncs the buffered commit, if any.
     fn commit(&mut self) -> Result<(), FileError> {
         if self.buffer.len() == COMMIT_HEAD_BYTES {
             return Ok(());
@@ -440,7 +442,7 @@ impl OpenLog {
         Ok(())
     }
 
-    /// Continues in an unused slot. Its header is synced before anything else is written to it;
+    /// Switches to an unused slot. Its header is synced before anything else is written to it;
     /// until then the slot's old contents remain valid.
     fn next_slot(&mut self) -> Result<(), FileError> {
         self.free_purged();

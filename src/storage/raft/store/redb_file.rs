@@ -19,28 +19,28 @@ use std::sync::Arc;
 /// The metadata table of each file: its identity, its format version, and single values.
 pub const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 
-/// Key of the version of our encoding in the file.
+/// Metadata key of the file's format version.
 const FORMAT: &str = "format";
 
-/// The newest version this program reads and writes.
+/// The newest format version that this program reads and writes.
 ///
-/// Version 3 has tables above 10, which releases of version 2 would silently not load. A file gets
-/// it with the record of the cluster version; until then those releases can still open the file.
+/// Version 3 adds tables above 10, which version 2 releases would silently skip. A file is upgraded
+/// to 3 when the cluster version record is written; until then those releases can still open it.
 pub const FORMAT_VERSION: u32 = 3;
 
-/// The version of a new file. An older file gets it with the first transaction that writes to it.
+/// The format version of a new file. An older file is upgraded by its first write transaction.
 ///
-/// Version 2 stores contents of the history apart from its rows, and none for inserts.
+/// Version 2 stores history contents separately from the history rows, and stores none for inserts.
 pub const FORMAT_BASE: u32 = 2;
 
 /// The oldest version this program reads.
 const FORMAT_OLDEST: u32 = 1;
 
-/// Key of the node's and the cluster's id.
+/// Metadata key of the node ID and cluster ID.
 const IDENTITY: &str = "identity";
 
-/// The error for an empty file. A file is renamed to its name only when it is complete, so it is
-/// never empty.
+/// Error message for an empty file. A valid file is never empty, because it gets its final name
+/// only when complete.
 pub const EMPTY: &str = "the file is empty";
 
 /// Identifies the node and cluster of a data directory. Created at the first start, never changed.
@@ -90,7 +90,7 @@ macro_rules! from_redb {
 
 from_redb!(DatabaseError, TransactionError, TableError, StorageError, CommitError);
 
-/// A file that is open, or was until an error occurred.
+/// A redb file and the first error that occurred on it.
 #[derive(Debug)]
 pub struct StoreFile {
     shared: StoreContext,
@@ -103,7 +103,8 @@ pub struct StoreFile {
 }
 
 impl StoreFile {
-    /// Does not open the file. `length` selects the gauge that reports the file's length.
+    /// Creates the handle without opening the file. `length` selects the gauge that reports the
+    /// file's length.
     pub fn new(shared: &StoreContext, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
         Self {
             shared: shared.clone(),
@@ -123,7 +124,6 @@ impl StoreFile {
         &self.shared.counters
     }
 
-    /// Free bytes of the file system.
     pub fn free_bytes(&self) -> std::io::Result<u64> {
         self.files().free_bytes()
     }
@@ -134,8 +134,7 @@ impl StoreFile {
             .map_err(|error| self.first_error.classify_io("look for", &error))
     }
 
-    /// Creates the file under a temporary name, fills it, and renames it. So the file exists
-    /// completely or not at all.
+    /// Creates the file atomically: writes it under a temporary name, calls `fill`, and renames it.
     pub fn create(
         &mut self,
         identity: Identity,
@@ -180,8 +179,8 @@ impl StoreFile {
         self.identity()
     }
 
-    /// `existing` is `None` for a new file. For an existing one it holds the signal to send when
-    /// all pages have been checked, if there is a receiver.
+    /// Opens `file` as a redb database. `existing` is `None` for a new file; otherwise it holds the
+    /// optional signal to send once all pages are verified.
     fn open_with(
         &mut self,
         file: Box<dyn StorageBackend>,
@@ -262,8 +261,6 @@ impl StoreFile {
         result.map_err(|error| self.record_error(operation, error))
     }
 
-    /// # Errors
-    /// Disk errors; invalid contents.
     pub fn read<T>(
         &mut self,
         operation: &str,

@@ -38,7 +38,7 @@ const TOTALS: &str = "totals";
 /// Bytes before the value of a stored record: the checksum.
 const RECORD_HEAD_BYTES: usize = 4;
 
-/// The last entry of a checkpoint, the members, and the totals of its records.
+/// Checkpoint metadata: the last applied entry, the membership, and the record totals.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Head {
     pub applied: Option<LogId>,
@@ -56,7 +56,8 @@ pub struct StateFile {
     install: Option<Install>,
     readers: HashMap<u64, ReadTransaction>,
     next_reader: u64,
-    /// Much was read or written, so there is unused memory to return to the system.
+    /// Set after large reads or writes, so that idle maintenance returns unused memory to the
+    /// system.
     should_release_memory: bool,
 }
 
@@ -109,7 +110,7 @@ impl StateFile {
     pub fn reopen(&mut self) -> Result<Head, StoreError> {
         self.install = None;
         self.readers.clear();
-        // An error here repeats one that was reported before.
+        // Ignore the result: an error here would repeat one that was already reported.
         let _ = self.file.close();
         if !self.file.exists()? {
             return Err(StoreError::Corrupt(
@@ -129,7 +130,7 @@ impl StateFile {
     ) -> Result<Totals, StoreError> {
         self.install = None;
         let start = now();
-        // In key order, so that neighbours in the tree are written one after the other.
+        // Sort by key, so that adjacent records of the B-tree are written consecutively.
         records.sort_unstable_by(|a, b| (a.table, &a.key).cmp(&(b.table, &b.key)));
         let totals = self.file.write("write a checkpoint", true, |txn| {
             let mut meta = txn.open_table(META)?;
@@ -156,9 +157,6 @@ impl StateFile {
     /// Reads one batch of records from the tables that are loaded at startup. Takes the cursor and
     /// totals that the previous call returned, and returns the new ones. After the last batch, the
     /// totals must match those of the checkpoint.
-    ///
-    /// # Errors
-    /// Disk errors; a wrong checksum; totals that do not match.
     pub fn load(
         &mut self,
         cursor: Option<Cursor>,
@@ -170,9 +168,6 @@ impl StateFile {
 
     /// Reads some records of one table from the last checkpoint, and passes them to `read` in the
     /// order of `keys`.
-    ///
-    /// # Errors
-    /// Disk errors; a wrong checksum; the error that `read` returns.
     pub fn records<T, E: Display>(
         &mut self,
         table_id: Table,
@@ -219,10 +214,7 @@ impl StateFile {
         Ok((id, head))
     }
 
-    /// The next chunk of a reader, checked and encoded, and the cursor to continue with.
-    ///
-    /// # Errors
-    /// Disk errors; a wrong checksum; the reader is closed.
+    /// Returns a reader's next chunk, verified and encoded, and the cursor to continue with.
     pub fn read_chunk(
         &mut self,
         reader: u64,
@@ -291,10 +283,7 @@ pub struct CheckedRecord<'a> {
     pub value: &'a [u8],
 }
 
-/// Splits a stored record and checks it.
-///
-/// # Errors
-/// The record is truncated, its checksum is wrong, or its table is unknown.
+/// Splits a stored record into table, checksum and value, and verifies the checksum.
 pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<CheckedRecord<'a>, DecodeError> {
     let (table_id, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
     let table_id = table(*table_id).ok_or_else(|| DecodeError::RecordTable(escape_key(key)))?;
@@ -335,7 +324,7 @@ pub fn read_batch(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TableSet {
     All,
-    /// Those that are loaded at the start.
+    /// Only the tables that are loaded at startup.
     Loaded,
 }
 
@@ -393,7 +382,7 @@ fn last_key<'a>(chunk: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usiz
 /// Compares the totals of a checkpoint with those of the records that were read.
 ///
 /// # Errors
-/// They differ; the message names the first table that does.
+/// The totals differ. The message names the first mismatching table.
 pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError> {
     let table_ids = expected.0.keys().chain(found.0.keys());
     for table_id in table_ids {
@@ -436,8 +425,8 @@ fn write_record(
     };
     let checksum = record_checksum(record.table, &record.key, value);
     totals.add(table_id, checksum, value.len());
-    // `insert` returns the old value, so one search in the tree is enough. That is cheaper than
-    // reading first, though the value must be copied.
+    // `insert` returns the old value, so one tree lookup suffices. This is cheaper than reading
+    // first, although the value must be copied.
     let at = key.len();
     key.extend_from_slice(&checksum.to_le_bytes());
     key.extend_from_slice(value);

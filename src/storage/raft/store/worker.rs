@@ -23,13 +23,13 @@ pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, StoreErr
 
 type Jobs<F> = SyncSender<(u64, Job<F>)>;
 
-/// The number of a job, and its result.
+/// A job's ticket and its result.
 pub type Message = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
 /// The data that a storage thread owns.
 pub trait WorkerState: Send + 'static {
-    /// Does maintenance between jobs: after [`STORAGE_IDLE`] without a job, and about as often
-    /// under load.
+    /// Performs maintenance between jobs. Called after [`STORAGE_IDLE`] without a job, and at about
+    /// the same interval under load.
     fn maintain(&mut self, is_idle: bool);
 }
 
@@ -40,7 +40,7 @@ pub struct Results {
     pub core_waker: Arc<CoreWaker>,
 }
 
-/// A started thread, not yet taken over by the core that uses it.
+/// A started storage thread that is not yet attached to the Raft core.
 pub struct Thread<F> {
     jobs: Jobs<F>,
     /// In a simulation there is no thread: the core itself runs the jobs.
@@ -63,7 +63,7 @@ impl<F: WorkerState> Thread<F> {
         if nacre_runtime::executor::simulated::is_on() {
             return Ok(Self { jobs, runner: Some(runner) });
         }
-        // Created while the process starts; it is not pinned to a CPU.
+        // Spawned during startup, so the thread is not pinned to a CPU.
         thread::Builder::new().name(name.to_owned()).spawn(|| runner.run())?;
         Ok(Self {
             jobs,
@@ -79,8 +79,8 @@ struct Runner<F> {
     inbox: Receiver<(u64, Job<F>)>,
     results: Results,
     maintained_at: Instant,
-    /// A job has panicked: redb cannot process the file. In a release build that ends the process.
-    /// Otherwise every later job on the file fails.
+    /// Set when a job panics, which means that redb cannot process the file. A release build
+    /// aborts; in other builds every later job fails.
     has_failed: bool,
 }
 
@@ -130,7 +130,7 @@ fn failed() -> StoreError {
     StoreError::Latched("a storage thread failed; restart nacre".to_owned())
 }
 
-/// The core's side of one thread.
+/// The Raft core's handle to one storage thread.
 pub struct Worker<F> {
     jobs: RefCell<Option<Jobs<F>>>,
     limiter: Rc<JobLimiter>,
@@ -145,7 +145,7 @@ struct JobLimiter {
     waiters: RefCell<WakerSet>,
 }
 
-/// Counts one unfinished job until dropped.
+/// Permit for one in-flight job, released on drop.
 #[derive(Debug)]
 pub struct JobPermit(Rc<JobLimiter>);
 
@@ -166,7 +166,8 @@ impl<F: WorkerState> Worker<F> {
         }
     }
 
-    /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are unfinished, and counts one more.
+    /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are in flight, and returns a permit for
+    /// another.
     pub async fn acquire(&self) -> JobPermit {
         poll_fn(|cx| {
             if self.limiter.in_flight.get() < STORAGE_JOBS_MAX {
@@ -188,7 +189,8 @@ impl<F: WorkerState> Worker<F> {
         self.jobs.borrow().as_ref().is_some_and(|jobs| jobs.try_send((ticket, job)).is_ok())
     }
 
-    /// Runs the submitted job after a simulated disk latency.
+    /// In a simulation, runs the submitted job after a simulated disk latency. Otherwise does
+    /// nothing.
     #[cfg(test)]
     fn run_simulated(&self) {
         let Some(runner) = self.runner.clone() else { return };

@@ -1,11 +1,11 @@
-//! Flips single bits in the files of a stopped node. `verify` must report each one that matters,
-//! and a start must never serve wrong data.
+//! Flips single bits in the files of a stopped node. `verify` must report every flip that affects
+//! data, and a restarted node must never serve wrong data.
 
 use super::*;
 use crate::raft::check::{Thoroughness, file_report};
 use crate::raft::files::sim::Seed;
 
-/// Number of flipped bits. `NACRE_FLIPS` sets another number.
+/// Number of bits to flip. `NACRE_FLIPS` overrides it.
 const FLIPS: u64 = 200;
 
 /// The files of a stopped node with all kinds of contents, small enough to be checked often.
@@ -111,7 +111,7 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
 }
 
 #[test]
-fn reports_contents_and_missing_files() {
+fn file_report_describes_contents_and_missing_files() {
     let files = stopped_node();
     let report = file_report(&files, Thoroughness::Quick).unwrap();
     let (log, state) = (report.log.unwrap(), report.state.unwrap());

@@ -1,7 +1,6 @@
-//! Whole groups in simulated time: real openraft, log and checkpoints on simulated disks; a network
-//! with loss, delay and partitions; members that stall or lose power; and new members that replace
-//! those whose disks were lost. Clients write continuously, and [`history`] validates the
-//! responses.
+//! Simulation of whole Raft groups: real openraft, log and checkpoints on simulated disks, over a
+//! network with loss, delay and partitions. Members stall, lose power, or lose their disks and are
+//! replaced. Clients write continuously, and [`history`] validates the responses.
 //!
 //! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre-storage --lib raft::tests::cluster` runs more seeds,
 //! `NACRE_RAFT_SEED=7 …` one of them.
@@ -22,7 +21,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Seeds of one test run. `NACRE_RAFT_SEEDS` sets another number.
+/// Number of seeds per test run. `NACRE_RAFT_SEEDS` overrides it.
 const SEEDS: u64 = 2;
 
 /// A run of this many seeds must contain every kind of fault and outcome.
@@ -33,7 +32,7 @@ const LYING_DISK_SEEDS: u64 = 100;
 
 const CLIENTS: usize = 5;
 
-/// How long faults are injected, and how long the group may take to recover.
+/// Duration of the fault injection. The group must then recover within `RECOVERY`.
 const FAULT_PERIOD: Duration = Duration::from_secs(30);
 const RECOVERY: Duration = Duration::from_secs(30);
 
@@ -119,13 +118,13 @@ fn writes_are_linearizable_under_faults() {
 }
 
 #[test]
-fn same_seed_is_deterministic() {
+fn simulation_is_deterministic_for_a_seed() {
     let first = run(0, Disks::Honest).expect("a seed of the other test");
     assert_eq!(first, run(0, Disks::Honest).expect("the same"));
 }
 
 #[test]
-fn detects_skipped_fsync() {
+fn simulation_detects_skipped_fsync() {
     let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, Disks::Lying).is_err());
     assert!(found, "none of {LYING_DISK_SEEDS} seeds notices lost writes");
 }

@@ -28,7 +28,7 @@ async fn open_and_check(files: &SimFiles) -> u64 {
 }
 
 #[test]
-fn loads_early_after_kill() {
+fn checkpoint_is_loaded_early_after_kill() {
     let files = SimFiles::default();
     let files = block_on(async { killed(&files).await });
     block_on(async { assert_eq!(open_and_check(&files).await, 1) });
@@ -37,7 +37,7 @@ fn loads_early_after_kill() {
 /// A file that redb repaired at the last start, and that was not closed, has no free list. It can
 /// only be read after redb has rebuilt that list.
 #[test]
-fn loads_late_if_repair_is_needed() {
+fn checkpoint_is_not_loaded_early_if_repair_is_needed() {
     let files = SimFiles::default();
     let files = block_on(async { killed(&files).await });
     let files = block_on(async {
@@ -48,7 +48,7 @@ fn loads_late_if_repair_is_needed() {
 }
 
 #[test]
-fn loads_early_after_clean_stop() {
+fn checkpoint_is_loaded_early_after_clean_stop() {
     let files = SimFiles::default();
     let files = block_on(async { killed(&files).await });
     block_on(async {

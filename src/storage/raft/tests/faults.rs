@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 
 #[test]
-fn failed_fsync_latches_until_restart() {
+fn failed_fsync_rejects_writes_until_restart() {
     let files = SimFiles::default();
     block_on(async {
         let group = open(&files).await.unwrap();
@@ -38,8 +38,8 @@ fn failed_fsync_latches_until_restart() {
     });
 }
 
-/// Kills a node after `fail` made an fsync fail, starts another on the same files, and cuts the
-/// power.
+/// Asserts that acknowledged writes survive this sequence: `fail` makes an fsync fail, the node is
+/// killed and restarted on the same files, and then loses power.
 fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<Toy>)) {
     let files = SimFiles::default();
     let old = "o".repeat(3_000);
@@ -91,7 +91,7 @@ fn ignores_cached_pages_of_failed_checkpoint_fsync() {
     }
 }
 
-/// The startup fsync of the previous run's writes fails as well.
+/// At startup, the fsync of the previous run's writes fails.
 #[test]
 fn startup_fsync_error_names_the_file() {
     let files = SimFiles::default();
@@ -107,7 +107,7 @@ fn startup_fsync_error_names_the_file() {
 }
 
 #[test]
-fn other_write_errors_latch() {
+fn write_error_other_than_disk_full_rejects_later_writes() {
     for kind in [ErrorKind::Other, ErrorKind::ReadOnlyFilesystem] {
         block_on(async {
             let files = SimFiles::default();
@@ -162,8 +162,8 @@ fn full_disk_is_read_only_until_space_is_freed() {
     });
 }
 
-/// The disk becomes full at any write of a start. Either the files cannot be opened and the error
-/// says so, or everything can be read, and writes are accepted once there is space.
+/// Fills the disk at each write of the startup in turn. Either opening fails with a disk-full
+/// error, or all data is readable and writes are accepted once there is space.
 #[test]
 fn startup_on_full_disk_serves_reads() {
     let files = SimFiles::default();
@@ -237,7 +237,7 @@ fn checkpoint_is_retried_after_full_disk() {
 }
 
 #[test]
-fn rejects_writes_below_reserve_before_logging() {
+fn writes_are_rejected_unlogged_when_free_space_is_below_reserve() {
     block_on(async {
         let files = SimFiles::default();
         let settings = Settings { reserve_bytes: 1_000_000, ..Settings::default() };
@@ -249,7 +249,7 @@ fn rejects_writes_below_reserve_before_logging() {
         let result = put(&group, &[("a", "2")]).await;
         assert!(matches!(result, Err(ProposeError::ReadOnly(_))), "{result:?}");
         assert_eq!(group.status().last_log, last);
-        // A little more free space is not enough, so that the state does not alternate.
+        // Slightly more free space is not enough: hysteresis prevents the state from flapping.
         files.faults(|faults| faults.free_bytes = Some(1_100_000));
         CoreRuntime::sleep(Duration::from_millis(2_500)).await;
         assert!(matches!(group.status().state, State::ReadOnly(_)));
@@ -262,7 +262,7 @@ fn rejects_writes_below_reserve_before_logging() {
 }
 
 #[test]
-fn slow_disk_fills_bounded_queue() {
+fn slow_disk_rejects_proposals_beyond_queue_limit() {
     block_on(async {
         let files = SimFiles::default();
         let group = open(&files).await.unwrap();

@@ -14,7 +14,7 @@ use crate::raft::store::{LogFile, StoreContext};
 use nacre_shards::durable::Table;
 use redb::{Database, ReadableDatabase};
 
-/// Long enough that most of the checkpoint consists of records that are not loaded.
+/// A value long enough that disk-only records make up most of the checkpoint.
 const LONG: &str = match str::from_utf8(&[b'p'; 1_500]) {
     Ok(text) => text,
     Err(_) => "",
@@ -66,7 +66,7 @@ fn stopped_node() -> SimFiles {
     files
 }
 
-/// The test state machine rejects records of this table on load.
+/// The test state machine fails if it is asked to load a disk-only record.
 #[test]
 fn disk_only_records_are_read_on_demand() {
     let files = stopped_node();

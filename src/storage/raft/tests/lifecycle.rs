@@ -121,7 +121,7 @@ fn commands_are_accepted_up_to_the_size_limit() {
 }
 
 #[test]
-fn the_log_is_purged_behind_the_checkpoint() {
+fn log_is_purged_up_to_the_checkpoint() {
     let files = SimFiles::default();
     block_on(async {
         let group = open(&files).await.unwrap();

@@ -1,5 +1,5 @@
-//! Power cuts at any call, and failing fsyncs: every acknowledged command must still be there
-//! afterwards, completely.
+//! Cuts the power at random disk calls and makes fsyncs fail. Every acknowledged command must
+//! survive intact.
 
 use super::*;
 use crate::raft::files::sim::Seed;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 
-/// Number of power cuts in one run. `NACRE_POWER_CUTS` sets another number.
+/// Number of power cuts per run. `NACRE_POWER_CUTS` overrides it.
 const CUTS: u64 = 50;
 
 /// Number of power cuts on one disk before the test continues with a new one.
@@ -16,8 +16,8 @@ const CUTS_PER_DISK: u64 = 5;
 
 const WRITERS: usize = 4;
 
-/// The range of numbers that each writer's keys may hold: the last acknowledged, and the last
-/// proposed.
+/// For each writer, the last acknowledged and the last proposed number. Its keys must hold a number
+/// in this range.
 type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
@@ -70,11 +70,11 @@ fn check(group: &Group<Toy>, ranges: &ExpectedRanges) {
 /// Repeats on one disk: start, check the contents, write, cut the power.
 async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
     let mut files = SimFiles::default();
-    // Small slots, so that they are reused within the test.
+    // Low free space results in small slots, so that they are reused within the test.
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
     let ranges = ExpectedRanges::default();
     for cut in 0..CUTS_PER_DISK {
-        // With few calls, the power cut hits the creation of the files.
+        // A low call limit makes the power cut happen while the files are being created.
         let calls_max = if seed.below(4) == 0 { 60 } else { 600 };
         let fails = (seed.below(3) == 0).then(|| seed.below(calls_max / 3));
         files.faults(|faults| {
@@ -149,7 +149,7 @@ fn acknowledged_writes_survive_power_cuts() {
 
 /// Checks the test itself: if fsync does nothing, a lost write must be detected soon.
 #[test]
-fn detects_disk_that_skips_fsync() {
+fn power_cut_test_detects_disk_that_skips_fsync() {
     let notices = |seed| catch_unwind(|| block_on(run_power_cuts(&mut Seed(seed), true))).is_err();
     let noticed = quietly(|| (0..50).any(notices));
     assert!(noticed);

@@ -13,7 +13,7 @@ pub const DISK_ONLY_PREFIX: &[u8] = b"past.";
 #[derive(Debug, Default)]
 pub struct Toy {
     pub values: BTreeMap<Bytes, Bytes>,
-    /// Positions of the commands applied since it was created.
+    /// Log positions of all commands that this instance has applied.
     pub positions: Vec<u64>,
     pub settled: usize,
     pub cleared: usize,

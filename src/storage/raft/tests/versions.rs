@@ -1,4 +1,5 @@
-//! Data of newer releases, the cluster version, and checkpoints at entry boundaries.
+//! Tests of data written by newer releases, of the cluster version, and of checkpoints at entry
+//! boundaries.
 
 use super::*;
 use crate::raft::Machine;
@@ -17,7 +18,7 @@ use nacre_shards::durable::{Record, Table};
 struct Journal {
     /// Simulates an older release, which rejects commands that contain a `!`.
     is_older: bool,
-    /// Records that were loaded or applied.
+    /// Number of records that were loaded or applied.
     records: usize,
 }
 
@@ -96,7 +97,7 @@ fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
 }
 
 #[test]
-fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continues() {
+fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
     block_on(async {
         let (files, older) = (SimFiles::default(), || Journal { is_older: true, records: 0 });
         let group = open_as(&files, older()).await.unwrap();
@@ -118,10 +119,10 @@ fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continu
     });
 }
 
-/// Otherwise a restart, or a member that gets the checkpoint as a snapshot, applies the entry's
-/// first commands twice.
+/// With a partly applied entry in the checkpoint, a restarted node or a snapshot receiver would
+/// apply the entry's first commands twice.
 #[test]
-fn a_checkpoint_never_contains_a_part_of_an_entry() {
+fn checkpoint_never_contains_a_partly_applied_entry() {
     block_on(async {
         let files = SimFiles::default();
         let group = open_as(&files, Journal::default()).await.unwrap();

@@ -14,8 +14,7 @@ use crate::raft::store::redb_file::Identity;
 use crate::raft::types::{LogId, Vote};
 use bytes::{Buf, BufMut, Bytes};
 
-/// Writes begin and end at multiples of this. It is the system's page size, so that no write has to
-/// read the rest of a page first.
+/// Alignment of all writes. Equals the system's page size, which avoids a read-modify-write.
 pub const BLOCK_BYTES: usize = 4_096;
 
 /// Bytes at the beginning of a slot that are reserved for its header.
@@ -40,7 +39,7 @@ pub const SLOT_BYTES_MAX: usize = 2 << 20;
 /// Smallest size of a slot, for small disks. It must hold the longest record.
 pub const SLOT_BYTES_MIN: usize = 64 << 10;
 
-/// A slot takes at most this fraction of the space that was free when the file was created.
+/// The slot size is at most the free disk space at file creation divided by this value.
 const FREE_SPACE_DIVISOR: u64 = 256;
 
 const _: () = assert!(SLOT_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
@@ -78,7 +77,7 @@ impl FileHeader {
     }
 
     /// # Errors
-    /// The block is not a header, or is one from a newer version.
+    /// The block is not a valid file header, or was written by a newer version.
     pub fn decode(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
         let mut rest = &block[..];
         let mut magic = [0; 8];
@@ -110,7 +109,6 @@ impl FileHeader {
         Ok(head)
     }
 
-    /// The offset of a slot in the file.
     pub fn slot_offset(&self, slot: u32) -> u64 {
         BLOCK_BYTES as u64 + u64::from(slot) * self.slot_bytes as u64
     }
@@ -127,13 +125,13 @@ impl FileHeader {
     }
 }
 
-/// The state at the beginning of a slot. Earlier slots may have been reused, so it repeats their
-/// vote and purge point.
+/// The header of a slot. It repeats the current vote and purge point, because earlier slots may
+/// have been reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlotHeader {
-    /// Increases by one from slot to slot, regardless of their position in the file.
+    /// Sequence number of the slot, independent of its position in the file.
     pub number: u64,
-    /// The number of its first commit.
+    /// Sequence number of the slot's first commit.
     pub first_commit: u64,
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
@@ -190,11 +188,12 @@ const VOTE_BYTES: usize = 17;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitHeader {
-    /// The number of its slot. Distinguishes it from commits of an earlier use of the same space.
+    /// Sequence number of the containing slot. Distinguishes this commit from stale ones in a
+    /// reused slot.
     pub slot: u64,
-    /// Grows by one from commit to commit.
+    /// Sequence number of the commit.
     pub number: u64,
-    /// Length and checksum of its records.
+    /// Length of the commit's records, which `checksum` covers.
     pub bytes: u32,
     pub checksum: u32,
 }
@@ -237,7 +236,7 @@ impl CommitHeader {
         (file.checksum(body) == self.checksum).then_some(body)
     }
 
-    /// Bytes that the commit takes in the file.
+    /// Size of the commit in the file, including padding.
     pub fn padded_len(&self) -> usize {
         (COMMIT_HEAD_BYTES + self.bytes as usize).next_multiple_of(BLOCK_BYTES)
     }
@@ -249,9 +248,9 @@ pub enum Kind {
     /// A part of an entry ([`Stored::write`](crate::raft::encoding::Stored::write)), with its key.
     Row = 1,
     Vote = 2,
-    /// Entries from this key on are removed.
+    /// Removes all entries from the index in the record's key onward.
     Truncate = 3,
-    /// Entries up to this one are purged.
+    /// Purges all entries up to the log ID in the record.
     Purge = 4,
     /// The log was closed cleanly, so everything before this must be complete.
     Closed = 5,

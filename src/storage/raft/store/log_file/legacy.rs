@@ -22,9 +22,6 @@ pub struct LegacyLog {
 }
 
 /// Reads the file. Missing entries are detected when the new file is read.
-///
-/// # Errors
-/// As [`StoreFile::open`]; a wrong checksum.
 pub fn read(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
     let mut file = StoreFile::new(shared, NAME, |counters| &counters.log_file_bytes);
     let identity = file.open(None)?;

@@ -1,7 +1,7 @@
 //! Reads `log.wal` from its oldest slot in use to its last commit, and reports all corruption.
 //!
-//! If the last commit is torn, it is dropped: it was never acknowledged. Any other unreadable data
-//! is followed by readable data, and is corruption.
+//! A torn last commit is dropped, because it was never acknowledged. Unreadable data that is
+//! followed by readable data is reported as corruption.
 
 use super::layout::{
     BLOCK_BYTES, CommitHeader, FileHeader, Kind, Record, SECTOR_BYTES, SLOT_HEAD_BYTES, SlotHeader,
@@ -30,13 +30,13 @@ pub struct RowLocation {
 
 const _: () = assert!(size_of::<RowLocation>() == 24, "one per log entry that is kept");
 
-/// A slot that has needed entries, or is being written.
+/// A slot that holds unpurged entries or is being written.
 #[derive(Debug, Clone, Copy)]
 pub struct Slot {
-    /// Its index in the file.
+    /// Index of the slot in the file.
     pub slot: u32,
     pub number: u64,
-    /// Indexes of its entries are lower than this.
+    /// Exclusive upper bound of the entry indexes in this slot.
     pub end_index: u64,
 }
 
@@ -48,13 +48,13 @@ pub struct ReplayedLog {
     /// All entries after the purged ones, without a gap.
     pub entries: Vec<StoredEntry>,
     pub rows: VecDeque<RowLocation>,
-    /// In the order in which they were written; the last one is being written.
+    /// The slots in use, in write order. The last one is being written.
     pub slots: VecDeque<Slot>,
     pub slot_count: u32,
-    /// The offset of the next commit in the last slot, and its number.
+    /// Offset of the next commit in the last slot. `next_commit` is that commit's sequence number.
     pub next_offset: usize,
     pub next_commit: u64,
-    /// An entry with this index is incomplete: only its first parts are there.
+    /// Index of an incomplete entry, of which only the first parts were written.
     pub torn_from: Option<u64>,
 }
 
@@ -70,10 +70,7 @@ pub fn read_head(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
     Ok(FileHeader::decode(&block)?)
 }
 
-/// Reads everything after the header.
-///
-/// # Errors
-/// Disk errors; errors that `report` returns.
+/// Replays all slots after the file header and passes each problem to `report`.
 pub fn read(
     file: &dyn StorageBackend,
     head: &FileHeader,
@@ -102,7 +99,8 @@ pub fn read(
     replay.finish(slot_count, at, report)
 }
 
-/// The slots in use: the newest, and those before it whose numbers have no gap.
+/// Returns the slots in use: the newest slot and its predecessors with consecutive sequence
+/// numbers.
 fn live_slots(
     file: &dyn StorageBackend,
     head: &FileHeader,
@@ -135,10 +133,11 @@ struct Replay {
     slots: VecDeque<Slot>,
     next_commit: u64,
     assembly: EntryAssembler,
-    /// Expected index of the next entry, once one was read, and the lowest term it may have.
+    /// Expected index of the next entry; `None` before the first entry. `term` is the lowest term
+    /// that it may have.
     next_index: Option<u64>,
     term: u64,
-    /// An entry of which only the last parts are there. It must be one that was purged.
+    /// Index of an entry whose first parts are missing. This is valid only if the entry was purged.
     headless_entry: Option<u64>,
     is_closed: bool,
 }

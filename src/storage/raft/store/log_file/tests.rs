@@ -10,7 +10,7 @@ use openraft::impls::leader_id_std;
 use openraft::vote::RaftVote;
 use std::sync::Arc;
 
-/// Runs of the model test, with five power cuts each. `NACRE_LOG_LIVES` sets another number.
+/// Number of model test runs, with five power cuts each. `NACRE_LOG_LIVES` overrides it.
 const RUNS: u64 = 60;
 
 const IDENTITY: Identity = Identity { node: 1, cluster: 2 };
@@ -58,11 +58,10 @@ fn reuses_slots_and_shrinks_after_burst() {
     }
     assert!(log_size(&files) <= BLOCK_BYTES + 4 * SLOT_BYTES_MIN, "{}", log_size(&files));
     assert_eq!(log.read(971, 2_000).unwrap(), entries(971..1_000, 3_000));
-    // A burst.
     log.append(&entries(1_000..1_400, 3_000)).unwrap();
     let burst = log_size(&files);
     log.purge(log_id(1, 1_399));
-    // The next entries are in the slot after the burst, until that one is full, too.
+    // New entries go to the slot after the burst until that slot is full too.
     log.append(&entries(1_400..1_430, 3_000)).unwrap();
     log.purge(log_id(1, 1_429));
     log.append(&entries(1_430..1_460, 3_000)).unwrap();
@@ -83,7 +82,8 @@ fn entry_can_span_slots() {
     assert_eq!(log.read(1, 2).unwrap(), std::slice::from_ref(&large));
     let (_, again) = open_log(&files).unwrap();
     assert_eq!(again.entries[1], large);
-    // A power cut loses its last parts: the whole entry is dropped, and the log can be appended to.
+    // A power cut loses the last parts of the large entry. The whole entry is dropped, and the log
+    // still accepts appends.
     let at = log_size(&files) - SLOT_BYTES_MIN;
     let torn = files.copy();
     for byte in at..at + SLOT_BYTES_MIN {

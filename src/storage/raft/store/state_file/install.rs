@@ -39,7 +39,7 @@ impl StateFile {
     }
 
     /// # Errors
-    /// Disk errors; a wrong checksum. Then the snapshot is dropped.
+    /// A disk error or a checksum mismatch, which aborts the installation.
     pub fn install_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         let Some(mut install) = self.install.take() else {
             return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
@@ -54,7 +54,7 @@ impl StateFile {
     /// Commits the transaction: the snapshot durably replaces the checkpoint.
     ///
     /// # Errors
-    /// Disk errors; totals that differ from those of the sender. Then the snapshot is dropped.
+    /// A disk error, or totals that differ from the sender's. Either aborts the installation.
     pub fn end_install(
         &mut self,
         applied: Option<LogId>,

@@ -1,4 +1,5 @@
-//! Clients of a simulated group. Each writes through any member, and reads there.
+//! Clients of a simulated group. Each writes through a random member and reads back from that
+//! member.
 
 use super::history::{History, Observed};
 use super::members::Members;
@@ -16,7 +17,7 @@ const KEYS: u8 = 4;
 /// Every write must complete within this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Writes until the faults have ended, and once more: that must succeed.
+/// Writes until the fault period has ended. At least one write must succeed afterwards.
 pub async fn write(members: Members, history: Rc<RefCell<History>>) -> Result<(), String> {
     let mut random = simulated::random();
     let until = now() + FAULT_PERIOD + Duration::from_secs(CLIENTS as u64);

@@ -9,9 +9,9 @@ use std::time::Instant;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Observed {
     Applied(Outcome),
-    /// It was not applied, and never will be.
+    /// The write was not applied and never will be.
     Rejected,
-    /// It may have been applied, or will be.
+    /// The write may have been applied, or may be applied later.
     Unknown,
 }
 
@@ -83,7 +83,8 @@ impl History {
         self.check_order(&versions)
     }
 
-    /// A write that began after another one had ended comes after it.
+    /// Checks real-time order: a write that started after another one ended must be ordered after
+    /// it.
     fn check_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
         let version = |entry: &Entry| match entry.observed {
             Observed::Applied(outcome) => Some((outcome.version, outcome.is_done)),

@@ -44,7 +44,7 @@ enum Fault {
 }
 
 struct Member {
-    /// Changes with each replacement.
+    /// The node ID, which changes when the member is replaced.
     id: u64,
     disk: SimFiles,
     /// Incremented at each start.
@@ -52,7 +52,7 @@ struct Member {
     group: Option<Group<Registers>>,
 }
 
-/// The ids of successive members in the same slot differ by this.
+/// Difference between the node IDs of a member and its replacement.
 const ID_STRIDE: u64 = 10;
 
 const JOIN_INTERVAL: Duration = Duration::from_millis(250);
@@ -66,9 +66,9 @@ struct Inner {
     network: Network,
     disks: Disks,
     summary: RefCell<Summary>,
-    /// A start that failed.
+    /// The first startup error of any member.
     failure: RefCell<Option<String>>,
-    /// For files that members keep outside their simulated disks. Unique per run.
+    /// Directory for files that members keep outside their simulated disks. Unique per run.
     dir: PathBuf,
 }
 
@@ -123,7 +123,7 @@ impl Members {
         members[at].group.clone().map(|group| (group, members[at].incarnation))
     }
 
-    /// Like `group`, by member id; `None` if that member was replaced.
+    /// Like `group`, but looks up by node ID. Returns `None` if that member was replaced.
     pub fn group_of(&self, id: u64) -> Option<(Group<Registers>, u64)> {
         let at = Self::slot_of(id);
         self.group(at).filter(|_| self.id(at) == id)
@@ -170,7 +170,7 @@ impl Members {
         let opened = Group::open(disk, settings, Registers::default()).await;
         let group = match opened {
             Ok(group) => group,
-            // It lost power in the meantime.
+            // The member lost power while starting.
             Err(_) if self.incarnation(at) != Some(incarnation) => return Ok(()),
             Err(open_error) => return Err(format!("member {at} does not start: {open_error}")),
         };
@@ -214,7 +214,8 @@ impl Members {
         member.disk = rest;
         member.incarnation += 1;
         if let Some(group) = member.group.take() {
-            // Its remaining tasks are harmless: they can reach neither its disk nor other members.
+            // The killed member's tasks are harmless: they can reach neither its disk nor other
+            // members.
             spawn(async move { group.stop().await });
         }
     }
@@ -232,7 +233,6 @@ impl Members {
         });
     }
 
-    /// Injects faults for this long.
     pub async fn inject_faults(&self, time: Duration) -> Result<(), String> {
         let mut random = simulated::random();
         let until = now() + time;

@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 pub struct Network {
     pub delay_ms_max: Cell<u64>,
     pub lost_percent: Cell<u32>,
-    /// Messages from one member to another are dropped until this time.
+    /// End time of each one-way partition, keyed by (sender, receiver).
     partitions: RefCell<BTreeMap<(usize, usize), Instant>>,
-    /// Members that are stalled until this time.
+    /// End time of each member's stall.
     stalled: RefCell<BTreeMap<usize, Instant>>,
     pub lost: Cell<u64>,
     pub late: Cell<u64>,
@@ -57,7 +57,7 @@ impl Network {
         self.lost_percent.set(0);
     }
 
-    /// Waits until a message has arrived. False if it never does.
+    /// Simulates the transit of a message. Returns false if the message is dropped.
     async fn deliver(&self, from: usize, to: usize) -> bool {
         let mut random = simulated::random();
         for member in [from, to] {
@@ -146,7 +146,7 @@ async fn call(
     Ok(response)
 }
 
-/// The connection fails when its peer acknowledges nothing.
+/// Simulates a connection that times out because its peer acknowledges nothing.
 async fn time_out() -> Result<Bytes, CallError> {
     sleep(IDLE_TIMEOUT).await;
     Err(CallError::NoResponse("silence".to_owned()))

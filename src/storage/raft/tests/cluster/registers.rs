@@ -13,7 +13,7 @@ pub type State = BTreeMap<u8, Vec<u64>>;
 pub struct Write {
     pub number: u64,
     pub key: u8,
-    /// Executed only if this is the key's version.
+    /// If set, the write is executed only if the key has this version (compare-and-swap).
     pub expected: Option<u64>,
 }
 
