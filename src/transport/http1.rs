@@ -38,8 +38,8 @@ pub struct ConnectionInfo {
     pub deadline: DeadlineExtension,
 }
 
-/// Lowers the priority of the calling thread: it gets a tenth of the CPU time of a core's thread
-/// that competes with it. Failing to do so is harmless.
+/// Lowers the priority of the calling thread, so that it gets a tenth of the CPU time of a
+/// competing core thread. Errors are ignored.
 pub fn lower_priority() {
     let nice = getpriority_process(None).unwrap_or(0);
     if nice < HELPER_NICE {

@@ -1,7 +1,7 @@
 //! HTTP/2, server side (RFC 9113, RFC 7541), without I/O: bytes in, frames out. Runs on the home
 //! core.
 //!
-//! It does not know what the messages mean, never blocks and reads no clock. See `http2/README.md`.
+//! This layer does not interpret messages, never blocks and reads no clock. See `http2/README.md`.
 
 mod abuse;
 mod connection;

@@ -1,7 +1,7 @@
 //! Bounds the number and the memory of a node's unfinished request bodies, over HTTP/1 and gRPC.
 //!
-//! They are buffered before their sender is authenticated, so they must neither block the growth of
-//! state nor displace ordinary requests. Each protocol has its own deadline.
+//! Request bodies are buffered before their sender is authenticated, so they must not use up the
+//! memory for state or for ordinary requests. Each protocol has its own deadline.
 
 use nacre_runtime::heap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -10,16 +10,17 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// two packets are served whatever other clients do. The connection limits bound the total.
 pub const EXEMPT_BYTES: usize = 4 << 10;
 
-/// Unfinished bodies of a node, other than exempt ones.
+/// Maximum number of unfinished bodies per node, not counting those within [`EXEMPT_BYTES`].
 const UPLOADS_MAX: u64 = 32_768;
 
-/// An upload always continues while the others take at most this share of the heap limit. One of up
-/// to [`heap::UNCHECKED_BYTES`] continues up to twice that, so large ones cannot displace it.
+/// An upload may always grow while all other uploads use at most this share of the heap limit. The
+/// share doubles for uploads of up to [`heap::UNCHECKED_BYTES`], so large uploads cannot displace
+/// small ones.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Beyond the guaranteed share, all uploads may take this share, while the heap is below
-/// [`OPPORTUNISTIC_HEAP_PERCENT`] of its limit. That is below the threshold at which state may no
-/// longer grow.
+/// Share of the heap limit that all uploads together may use while the heap is below
+/// [`OPPORTUNISTIC_HEAP_PERCENT`] of its limit. That level is below the threshold at which state
+/// may no longer grow.
 const OPPORTUNISTIC_PERCENT: u64 = 25;
 const OPPORTUNISTIC_HEAP_PERCENT: u64 = 60;
 
@@ -34,7 +35,8 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    /// Whether the body may stay buffered with this many bytes. Counts a rejection otherwise.
+    /// Accounts for the body growing to `bytes`. Returns false and counts a rejection if that
+    /// exceeds the limits.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         let added = (bytes as u64).saturating_sub(self.bytes);
         if added == 0 {
@@ -68,8 +70,8 @@ fn fits(earlier_uploads: u64, own: u64, others: u64, (allocated, limit): (u64, u
     earlier_uploads < UPLOADS_MAX && (others <= share(GUARANTEED_PERCENT * factor) || has_headroom)
 }
 
-/// The part of a core's budget for request bodies that a buffer of this size may fill. The last
-/// fifth is for exempt ones.
+/// Returns the part of a core's body budget that a buffer of `bytes` bytes may use. The last fifth
+/// is reserved for buffers within [`EXEMPT_BYTES`].
 pub(crate) fn usable(budget: usize, bytes: usize) -> usize {
     if bytes <= EXEMPT_BYTES { budget } else { budget - budget / 5 }
 }

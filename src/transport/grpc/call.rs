@@ -23,7 +23,7 @@ pub struct Method {
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// Completed, or not gRPC: further input is dropped.
+    /// The call is complete or is not gRPC. Further input is dropped.
     #[default]
     Done,
     /// The request is being received.
@@ -39,7 +39,7 @@ pub struct PartialMessage {
     pub bytes: Vec<u8>,
     /// The length of prefix and message; 0 until the prefix is complete.
     pub total_bytes: usize,
-    /// When its first byte was received.
+    /// Time at which the first byte of the message was received.
     pub started_ms: u32,
     pub(crate) upload: Upload,
 }
@@ -47,17 +47,15 @@ pub struct PartialMessage {
 /// Per-stream state of the gRPC layer. Small, because idle connections have streams too.
 #[derive(Debug, Default)]
 pub struct Call {
-    /// A message that has been received only in part.
     pub partial: Option<Box<PartialMessage>>,
-    /// When the request headers were received.
+    /// Time at which the request headers were received.
     pub started_ms: u32,
     /// The client's timeout, in milliseconds after `started_ms`; 0 means none.
     pub timeout_ms: u32,
     pub method: Method,
     pub stage: Stage,
-    /// The compression of its messages.
     pub encoding: Encoding,
-    /// The first message of a bidirectional stream was received.
+    /// True once the first message of a bidirectional stream has been received.
     pub received_first: bool,
 }
 
@@ -75,7 +73,6 @@ pub enum RequestKind<'a> {
     Call {
         /// `/service/method`
         path: &'a [u8],
-        /// The compression of its messages.
         encoding: Encoding,
         /// 0 if there is no timeout.
         timeout_ms: u32,
@@ -85,7 +82,7 @@ pub enum RequestKind<'a> {
         method: &'a [u8],
         path: &'a [u8],
     },
-    /// A POST that is not gRPC: 415.
+    /// A POST that is not gRPC. Rejected with HTTP 415.
     NotGrpc,
     /// An unknown compression.
     BadEncoding,
@@ -122,7 +119,7 @@ pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
     }
 }
 
-/// `application/grpc`, also with a suffix like `+proto` or parameters.
+/// Matches `application/grpc`, optionally followed by a suffix such as `+proto` or by parameters.
 fn is_grpc_content_type(value: &[u8]) -> bool {
     match value.strip_prefix(b"application/grpc") {
         Some(rest) => matches!(rest.first(), None | Some(b'+' | b';' | b' ')),

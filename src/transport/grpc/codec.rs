@@ -1,4 +1,4 @@
-//! What the connections of one core share: buffers, limits, counters.
+//! State shared by the connections of one core: buffers, limits and counters.
 
 use super::call::PartialMessage;
 use super::limits::{Limits, SPARE_BUFFER_BYTES_MAX, SPARE_BUFFERS_MAX};
@@ -37,7 +37,7 @@ pub struct Codec {
     /// Request bytes buffered on this core.
     pub(super) body_bytes: usize,
     pub(super) inflated: Vec<u8>,
-    /// Buffer for the header blocks of failures.
+    /// Scratch buffer for encoding the header blocks of error responses.
     pub(super) block: Vec<u8>,
     /// Reusable buffers. Boxed, because a call holds its buffer in a box.
     #[allow(clippy::vec_box)]

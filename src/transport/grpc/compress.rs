@@ -14,7 +14,6 @@ pub enum Encoding {
 }
 
 impl Encoding {
-    /// The encoding of a `grpc-encoding` value; `None` if it is unknown.
     pub fn from_name(name: &[u8]) -> Option<Self> {
         match name {
             b"identity" => Some(Self::Identity),
@@ -26,9 +25,9 @@ impl Encoding {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
-    /// Not gzip, or corrupt.
+    /// The input is not valid gzip.
     Corrupt,
-    /// Larger than the message limit. Inflating stopped there.
+    /// The inflated message exceeds the size limit.
     TooLarge,
 }
 

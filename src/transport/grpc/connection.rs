@@ -24,7 +24,8 @@ pub use crate::http2::hpack::Block;
 pub trait Service {
     /// Resolves a path to a method; `None` fails the call with UNIMPLEMENTED.
     fn route(&mut self, path: &[u8]) -> Option<Method>;
-    /// A call has started. `fields` are the request headers that HTTP/2 itself does not need.
+    /// Called when a call starts. `fields` are the request headers that HTTP/2 itself does not
+    /// need.
     fn on_start<'h>(
         &mut self,
         _stream: u32,
@@ -38,8 +39,8 @@ pub trait Service {
     }
     /// Signals that the next message was received compressed.
     fn on_inflated(&mut self, _stream: u32) {}
-    /// A complete, inflated message. For a unary call it is the only one, and the request has
-    /// ended.
+    /// Delivers a complete, inflated message. For a unary call it is the only message, and the
+    /// request has ended.
     fn message(&mut self, stream: u32, method: Method, message: &[u8]);
     /// The client has ended its side of a bidirectional stream; the service should finish it.
     fn half_closed(&mut self, stream: u32, method: Method);
@@ -70,7 +71,7 @@ pub struct Connection {
 pub const CONNECTION_BYTES_MAX: usize = 176;
 const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
-/// How to handle a request, decided from its headers. Borrows nothing from them.
+/// The routing decision for a request. It does not borrow from the request headers.
 enum Routing {
     Call { method: Method, encoding: super::compress::Encoding, timeout_ms: u32 },
     Fail(Status, String),
@@ -79,7 +80,6 @@ enum Routing {
 }
 
 impl Connection {
-    /// A connection accepted at `now_ms`.
     pub fn new(now_ms: u64) -> Self {
         Self {
             http2: http2::Connection::new(now_ms as u32),
@@ -89,7 +89,7 @@ impl Connection {
         }
     }
 
-    /// Sends the server's SETTINGS and the window of the connection.
+    /// Sends the server's SETTINGS and the initial connection-level flow-control window.
     pub fn send_preface(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
         self.http2.send_preface(&codec.http2, out);
     }
@@ -164,7 +164,8 @@ impl Connection {
         }
     }
 
-    /// A stream was reset by the peer or by HTTP/2: frees its buffer and informs the service.
+    /// Handles a stream reset by the peer or the HTTP/2 layer: frees the call's buffer and notifies
+    /// the service.
     fn on_reset(
         &mut self,
         stream: u32,
@@ -242,8 +243,8 @@ impl Connection {
         self.http2.pending_bytes()
     }
 
-    /// Sets the number of bytes that were written to the socket but not sent yet, and appends
-    /// pending output to `out` if there is capacity again. Call it after each flush of `out` while
+    /// Reports the number of bytes written to the socket but not yet sent, and appends pending
+    /// output to `out` if there is capacity again. Call it after each flush of `out` while
     /// [`Self::pending_bytes`] > 0.
     pub fn set_backlog(&mut self, bytes: usize, codec: &mut Codec, out: &mut Vec<u8>) {
         self.http2.set_backlog(bytes, &mut codec.http2, out);
@@ -257,12 +258,13 @@ impl Connection {
         self.http2.heap_bytes() + self.body_bytes as usize
     }
 
-    /// Releases memory that only a burst needed. Cheap; meant for an idle timer.
+    /// Releases memory left over from a burst. Cheap enough to call from an idle timer.
     pub fn shrink(&mut self) {
         self.http2.streams_mut().shrink();
     }
 
-    /// Releases what is counted per core. Must be the last call on a connection, however it ended.
+    /// Releases the connection's share of the per-core state. Must be the last call on a
+    /// connection, however it ended.
     pub fn release(&mut self, codec: &mut Codec) {
         for (_, mut call) in self.http2.release(&mut codec.http2) {
             self.drop_partial(&mut call, codec);

@@ -2,24 +2,25 @@
 
 use crate::http2;
 
-/// Maximum size of a message, compressed or not, as in Nacos. Above: RESOURCE_EXHAUSTED.
+/// Maximum size of a message, compressed or not, as in Nacos. Larger messages fail with
+/// RESOURCE_EXHAUSTED.
 pub const MESSAGE_BYTES_MAX: usize = 10_485_760;
-/// Buffered request bytes of a connection: one message of maximum size and some smaller ones.
-/// Above: RESOURCE_EXHAUSTED.
+/// Maximum buffered request bytes per connection: one message of maximum size and some smaller
+/// ones. Further requests fail with RESOURCE_EXHAUSTED.
 pub const CONNECTION_BODY_BYTES_MAX: usize = 16 << 20;
-/// Buffered request bytes of a core: 24 messages of maximum size, and a fifth that only small
-/// messages may use. Above: RESOURCE_EXHAUSTED.
+/// Maximum buffered request bytes per core: 24 messages of maximum size, with a fifth of the total
+/// reserved for small messages. Further requests fail with RESOURCE_EXHAUSTED.
 pub const CORE_BODY_BYTES_MAX: usize = 320 << 20;
-/// Time limit for receiving a unary request, or one message of a stream: a message of maximum size
-/// at 170 KB/s. Above: DEADLINE_EXCEEDED.
+/// Time limit for receiving a unary request or one message of a stream; enough for the largest
+/// message at 170 KB/s. Slower requests fail with DEADLINE_EXCEEDED.
 pub const REQUEST_MS: u32 = 60_000;
 /// Maximum length of `grpc-message` before percent-encoding; it is sent in a header list.
 pub const STATUS_TEXT_BYTES_MAX: usize = 1_024;
-/// The longest `grpc-timeout` that is enforced: a day. Above: no deadline.
+/// The longest `grpc-timeout` that is enforced: one day. A longer timeout means no deadline.
 pub const TIMEOUT_MS_MAX: u64 = 86_400_000;
 /// Message buffers that a core keeps for reuse.
 pub const SPARE_BUFFERS_MAX: usize = 64;
-/// The largest capacity of a buffer that is kept.
+/// Maximum capacity of a buffer that is kept for reuse.
 pub const SPARE_BUFFER_BYTES_MAX: usize = 4_096;
 /// Capacity of the inflation buffer that is kept between messages.
 pub const INFLATED_BYTES_KEPT: usize = 65_536;
@@ -32,7 +33,6 @@ const _: () = assert!(CORE_BODY_BYTES_MAX >= CONNECTION_BODY_BYTES_MAX);
 pub struct PlainPath {
     /// Exact path.
     pub path: Vec<u8>,
-    /// The response body.
     pub body: bytes::Bytes,
 }
 

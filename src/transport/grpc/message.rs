@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// A flag byte and the length.
+/// Size of the message prefix: a flag byte and a four-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
 /// The prefix of a received message.
@@ -10,7 +10,6 @@ pub const PREFIX_BYTES: usize = 5;
 pub struct Prefix {
     /// The message is compressed. Flags other than 0 and 1 are errors.
     pub compressed: bool,
-    /// The length of the message.
     pub bytes: usize,
 }
 
@@ -38,8 +37,8 @@ impl Prefix {
     }
 }
 
-/// A message to send, as parts to be concatenated. The shared part is encoded once and sent to many
-/// connections; if it must wait, it is held by reference.
+/// A message to send, as parts to be concatenated. The shared part is encoded once for many
+/// connections, and is held by reference if it has to be queued.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Message<'a> {
     /// Precedes the shared part.
@@ -60,7 +59,6 @@ impl<'a> Message<'a> {
         self.head.len() + self.shared.map_or(0, Bytes::len) + self.tail.len()
     }
 
-    /// True if the message is empty, which is valid.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

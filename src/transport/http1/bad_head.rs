@@ -43,7 +43,7 @@ pub(super) fn send_error<S>(
     Some(Box::pin(write_and_drain(stream, with_text(&head, &text))))
 }
 
-/// Adds a text to a response that consists of a head only.
+/// Adds `text` as the body of a response that has only a head.
 fn with_text(head: &[u8], text: &str) -> Vec<u8> {
     let mut response = Vec::with_capacity(head.len() + text.len() + 128);
     let is_kept = |line: &&[u8]| !line.is_empty() && !line.starts_with(b"content-length:");
@@ -99,7 +99,8 @@ async fn with_deadline<T>(
     .await
 }
 
-/// The error text. `received` ends with `unread`, unless other connections received data since.
+/// Builds the error text for a rejected head. `received` ends with `unread`, unless other
+/// connections have received data since.
 fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> String {
     match response.get("HTTP/1.1 ".len()..).and_then(|rest| rest.first_chunk()) {
         Some(b"414") => {
@@ -129,7 +130,7 @@ fn last_head(consumed: &[u8]) -> Option<&[u8]> {
     Some(before.map_or(head, |at| &head[at + END.len()..]))
 }
 
-/// Errors in a head that was parsed line by line: an invalid target or body length.
+/// Describes the error in a head that hyper consumed: an invalid target or body length.
 fn diagnose_parsed(head: &[u8]) -> Option<String> {
     let mut lines = lines(head);
     let (_, target, version) = request_line(lines.next()?)?;
@@ -158,7 +159,7 @@ fn diagnose_parsed(head: &[u8]) -> Option<String> {
         .map(|name| format!("invalid header '{name}': cannot determine the length of the body"))
 }
 
-/// Errors in a head that could not be parsed.
+/// Describes the error in a head that hyper could not parse.
 fn diagnose_unparsed(head: &[u8]) -> Option<String> {
     const TLS_HANDSHAKE: u8 = 0x16;
     let mut lines = lines(head);
@@ -201,7 +202,8 @@ fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
     head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line))
 }
 
-/// Method, target and version. A target with unescaped spaces is not split.
+/// Splits a request line into method, target and version. A target with unescaped spaces stays
+/// whole.
 fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     const VERSION: &[u8] = b" HTTP/";
     let space = line.iter().position(|byte| *byte == b' ')?;
@@ -210,7 +212,7 @@ fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((&line[..space], target, &line[version + VERSION.len()..]))
 }
 
-/// Name and value of a header.
+/// Splits a header line into name and value.
 fn field(line: &[u8]) -> Option<(&[u8], &[u8])> {
     let colon = line.iter().position(|byte| *byte == b':')?;
     Some((&line[..colon], &line[colon + 1..]))
@@ -250,12 +252,12 @@ fn diagnose_target(target: &[u8]) -> Option<String> {
     })
 }
 
-/// RFC 9110 5.6.2.
+/// Returns true if `byte` is a token character (RFC 9110 5.6.2).
 fn is_token(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
 }
 
-/// The beginning of a name, quoted and escaped so that it stays on one line.
+/// Truncates, quotes and escapes a name so that it fits on one line.
 fn quoted(name: &[u8]) -> String {
     let name: String = String::from_utf8_lossy(name).chars().take(ECHO_CHARS_MAX).collect();
     format!("'{}'", name.escape_debug())

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyError {
-    /// Longer than the limit; nothing beyond it was kept. Respond with 413.
+    /// The body exceeds the size limit. Respond with 413.
     TooLong,
     /// The body does not match its declared framing, or the client disconnected.
     Incomplete,
@@ -37,7 +37,8 @@ impl BodyBudget {
         self.total - self.left.get()
     }
 
-    /// Reserves `bytes` more for a body whose size is then `body_bytes`.
+    /// Reserves `bytes` more for a body that then totals `body_bytes`. Returns false if the budget
+    /// is exhausted.
     fn reserve(&self, bytes: usize, body_bytes: usize) -> bool {
         let fits = self.used() + bytes <= upload::usable(self.total, body_bytes);
         if fits {
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn large_bodies_leave_room_for_small_ones() {
+    fn part_of_the_budget_is_reserved_for_small_bodies() {
         let budget = BodyBudget::new(25_000);
         let read = |bytes| block_on(read_budgeted(Chunks([Ok(bytes)].into()), 25_000, &budget));
         let _large = read(&[7; 20_000]).unwrap();

@@ -51,7 +51,7 @@ impl fmt::Display for DecodeError {
     }
 }
 
-/// Why parameters cannot be parsed. Respond with 400 and this text.
+/// An error in a request's parameters. Respond with 400 and the `Display` text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FormError {
     /// The value of the named parameter is invalid.
@@ -122,8 +122,6 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// # Errors
-    /// There are already [`PARAMETERS_MAX`] pairs.
     pub fn push(&mut self, name: Cow<'a, str>, value: Cow<'a, str>) -> Result<(), FormError> {
         if self.0.len() == PARAMETERS_MAX {
             return Err(FormError::TooManyParameters);
@@ -143,9 +141,6 @@ impl<'a> Form<'a> {
 }
 
 /// Decodes form encoding: `+` is a space, `%41` is `A`.
-///
-/// # Errors
-/// An invalid escape, invalid UTF-8, a NUL.
 pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b' ')
 }
@@ -157,7 +152,7 @@ async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> 
     let mut bytes = Vec::with_capacity(text.len());
     while !text.is_empty() {
         cooperate().await;
-        // A slice does not end within an escape.
+        // Do not end a slice inside a percent escape.
         let end = match text.get(SLICE_BYTES - 2..SLICE_BYTES) {
             Some(last) => memchr(b'%', last).map_or(SLICE_BYTES, |at| SLICE_BYTES - 2 + at),
             None => text.len(),
@@ -178,10 +173,7 @@ pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b'+')
 }
 
-/// Checks text that is not encoded.
-///
-/// # Errors
-/// Invalid UTF-8, a NUL.
+/// Checks that unencoded text is valid UTF-8 and contains no NUL.
 pub fn validate_unencoded(text: &[u8]) -> Result<&str, DecodeError> {
     match std::str::from_utf8(text) {
         Ok(text) if !text.contains('\0') => Ok(text),
@@ -247,7 +239,7 @@ fn validate_text(bytes: Vec<u8>) -> Result<Cow<'static, str>, DecodeError> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Part {
     pub name: String,
-    /// Only set for files.
+    /// The file name, if the part is a file upload.
     pub file_name: Option<String>,
     pub content: Bytes,
 }
@@ -372,7 +364,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn pairs_are_decoded_and_the_first_wins() {
+    fn pairs_are_decoded_and_first_duplicate_wins() {
         let mut form = Form::default();
         form.add(b"a=1&b=%41+%e4%bd%a0&&c&d=&a=2&=x&e=f=g").unwrap();
         form.add(b"a=3&z=9&").unwrap();
@@ -440,7 +432,7 @@ mod tests {
         assert_eq!(named(b"; filename=\"a; name=b.zip\"; name=\"file\""), file("a; name=b.zip"));
         assert_eq!(named(br#"; name="file"; filename="a\"b""#), file("a\"b"));
         assert_eq!(named(br#"; name="file"; filename="C:\a.zip""#), file("C:\\a.zip"));
-        // File names in GBK, and escaped ones without a plain one.
+        // A file name in GBK, and a `filename*` without a plain `filename`.
         assert_eq!(named(b"; name=\"file\"; filename=\"\xc4\xe3\""), file("\u{fffd}\u{fffd}"));
         let escaped = file("utf-8''%E4%BD%A0");
         assert_eq!(named(b"; name=\"file\"; filename*=utf-8''%E4%BD%A0"), escaped);

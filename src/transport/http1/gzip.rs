@@ -10,7 +10,8 @@ use hyper::header::{self, HeaderValue};
 use nacre_runtime::executor::cooperate;
 use std::io::{self, Write};
 
-/// A longer body is compressed while it is sent. This many bytes take up to two milliseconds.
+/// Largest body that is compressed in one step, which takes up to two milliseconds. Longer bodies
+/// are compressed while they are sent.
 const ONE_SHOT_BYTES_MAX: usize = 256 << 10;
 
 /// Bytes that are compressed in one step of a streamed body.
@@ -19,7 +20,8 @@ const STEP_BYTES: usize = 32 << 10;
 #[derive(Clone)]
 struct Compressible;
 
-/// Lets a streamed response be compressed. Others, such as archives, are sent as they are.
+/// Marks a streamed response as compressible. Unmarked streams, such as archives, are sent
+/// uncompressed.
 pub fn compressible(mut reply: Reply) -> Reply {
     reply.extensions_mut().insert(Compressible);
     reply
@@ -52,7 +54,6 @@ pub fn compressed(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
     reply
 }
 
-/// Compresses in one step.
 pub fn compress(bytes: &[u8]) -> Vec<u8> {
     let mut gzip = encoder();
     gzip.write_all(bytes).and_then(|()| gzip.finish()).expect("written to memory")

@@ -1,34 +1,34 @@
 //! Limits of the HTTP/1 server of one core, and what happens when one is reached.
 
-/// Connections per core; beyond it a new connection is accepted, closed immediately and counted. A
-/// 1.x client holds one or two; gRPC clients, up to a million, use the other port.
+/// Maximum connections per core. Further connections are accepted, closed immediately and counted.
+/// A 1.x client holds one or two; gRPC clients, up to a million, use the other port.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
-/// Connections of one core that are accepted although the memory budget is exhausted, so that
+/// Number of connections per core that are accepted even if the memory budget is exhausted, so that
 /// probes and deletions still work.
 pub const UNCHECKED_CONNECTIONS: usize = 256;
 
-/// Bytes of one request head; beyond it the response is 431 and the connection is closed. Nacos
-/// allows as much, since its clients put long lists into the query. (A target alone may have 65,534
-/// bytes: the `http` crate rejects longer ones, with 414.)
+/// Maximum size of a request head. A larger one gets 431 and the connection is closed. Nacos has
+/// the same limit, because its clients put long lists into the query. (The target alone is limited
+/// to 65,534 bytes: the `http` crate rejects longer ones with 414.)
 pub const HEAD_BYTES_MAX: usize = 512 * 1024;
 
-/// Bytes of all unfinished heads of one core; the connection that would exceed it is closed and
-/// counted. Enough for 32 of the longest heads, or 16,384 of 1 KiB.
+/// Maximum total size of the unfinished heads per core. A connection that would exceed it is closed
+/// and counted. Enough for 32 of the longest heads, or 16,384 of 1 KiB.
 pub const HEAD_BYTES_CORE_MAX: usize = 16 * 1024 * 1024;
 
-/// Seconds until a request head must be complete, from the connection's or the head's start; then
-/// the connection is closed and counted. Sending a byte a second does not extend it.
+/// Time limit for a request head, from the start of the connection or of the head. On expiry the
+/// connection is closed and counted. Trickling bytes does not extend the limit.
 pub const HEAD_SECONDS: u16 = 10;
 
-/// Seconds a connection may be idle after a response, which includes reading that response.
+/// Idle timeout after a response. Includes the time that the client takes to read the response.
 pub const IDLE_SECONDS: u16 = 60;
 
-/// Seconds from a request's head to its response, including the time to read the body.
+/// Time limit from a request's head to its response, including reading the body.
 pub const RESPONSE_SECONDS: u16 = 60;
 
-/// Seconds a client has to read the error for a rejected request head, and bytes it may still send
-/// meanwhile: if the connection closed earlier, the error text could be lost.
+/// Time that a client has to read the error for a rejected request head; it may send up to
+/// `LINGER_BYTES_MAX` meanwhile. Closing earlier could lose the error text.
 pub const LINGER_SECONDS: u16 = 5;
 pub const LINGER_BYTES_MAX: usize = 1024 * 1024;
 
@@ -38,7 +38,7 @@ pub const READ_BYTES: usize = 8 * 1024;
 /// Connections accepted in a row before other tasks of the core run.
 pub const ACCEPT_BATCH_MAX: usize = 64;
 
-/// Events taken from epoll at a time; the rest follows with the next call.
+/// Maximum events per epoll call. The next call returns the rest.
 pub const EVENTS_PER_POLL: usize = 256;
 
 /// Milliseconds to wait after an accept failed for lack of file descriptors or memory.
@@ -54,8 +54,9 @@ const _: () = assert!(CONNECTIONS_MAX * USUAL_HEAD_BYTES <= HEAD_BYTES_CORE_MAX)
 /// Upper bound of the heads that real 1.x clients send.
 const USUAL_HEAD_BYTES: usize = 1_024;
 
-/// Bytes of all request bodies that one core holds; the request that would exceed it gets 503 and
-/// is counted. Enough for twenty of the longest configs, plus one fifth reserved for small bodies.
+/// Maximum total size of the request bodies buffered per core. A request that would exceed it gets
+/// 503 and is counted. Enough for twenty of the longest configs, plus one fifth reserved for small
+/// bodies.
 pub const BODY_BYTES_CORE_MAX: usize = 320 * 1024 * 1024;
 
 /// Minimum size of a response to be compressed: see `gzip::compressed`.

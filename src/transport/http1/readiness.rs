@@ -8,8 +8,8 @@ use std::cell::Cell;
 pub(super) const INTEREST: EventFlags =
     EventFlags::IN.union(EventFlags::OUT).union(EventFlags::RDHUP).union(EventFlags::ET);
 
-/// Readiness of one socket. The state is cleared only after a read or write has shown that it is
-/// outdated; changes after that arrive as the next event.
+/// Readiness of one socket. A flag is cleared only when a read or write shows that the socket is no
+/// longer ready; the next event sets it again.
 #[derive(Debug)]
 pub(super) struct Readiness {
     readable: Cell<bool>,
@@ -49,7 +49,8 @@ impl Readiness {
         for_reader || for_writer
     }
 
-    /// Whether a read may return something; if not, the next readable event wakes the connection.
+    /// Returns true if the socket may be readable. Otherwise the next readable event wakes the
+    /// connection.
     pub(super) fn may_read(&self) -> bool {
         self.waits_to_read.set(!self.readable.get());
         self.readable.get()
@@ -65,19 +66,20 @@ impl Readiness {
         self.readable.set(self.peer_closed.get());
     }
 
-    /// A read would have blocked.
+    /// Records that a read would have blocked.
     pub(super) fn read_blocked(&self) {
         self.readable.set(false);
         self.waits_to_read.set(true);
     }
 
-    /// Whether a write may succeed; if not, the next writable event wakes the connection.
+    /// Returns true if the socket may be writable. Otherwise the next writable event wakes the
+    /// connection.
     pub(super) fn may_write(&self) -> bool {
         self.waits_to_write.set(!self.writable.get());
         self.writable.get()
     }
 
-    /// A write would have blocked.
+    /// Records that a write would have blocked.
     pub(super) fn write_blocked(&self) {
         self.writable.set(false);
         self.waits_to_write.set(true);

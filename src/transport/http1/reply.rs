@@ -32,7 +32,7 @@ impl Content {
         self.chunks.is_some()
     }
 
-    /// The chunks of the body; one if it is complete.
+    /// Converts the body into a stream of chunks. A complete body yields a single chunk.
     pub fn into_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Unpin {
         stream::iter(self.full.map(Ok)).chain(stream::iter(self.chunks).flatten())
     }
@@ -104,8 +104,8 @@ pub fn json(status: StatusCode, body: impl Into<Bytes>) -> Reply {
     with_type(status, "application/json", body)
 }
 
-/// A body of any type. `nosniff` keeps browsers from guessing another type: the body may contain
-/// what a client sent.
+/// Builds a response with the given content type. Sets `nosniff`, because the body may contain
+/// client input and browsers must not guess another type.
 pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
     let body = Content::new(body);
     let length = body.bytes().len();

@@ -32,22 +32,23 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct Counters {
     pub accepted: Cell<u64>,
-    /// Closed immediately: the connection limit was reached, or memory or file descriptors are low.
+    /// Connections closed immediately because of the connection limit, low memory or too few file
+    /// descriptors.
     pub refused: Cell<u64>,
     /// Failed `accept` calls.
     pub accept_errors: Cell<u64>,
     pub requests: Cell<u64>,
-    /// Closed: the request head was not complete in time.
+    /// Connections closed because the request head timed out.
     pub slow_heads: Cell<u64>,
-    /// Closed: the handler did not respond in time.
+    /// Connections closed because the handler timed out.
     pub slow_responses: Cell<u64>,
-    /// Closed: no request for too long, or a response was not read.
+    /// Connections closed because they were idle or did not read a response.
     pub idle_closed: Cell<u64>,
-    /// Closed: the unfinished heads of the core used up their shared budget.
+    /// Connections closed because the core's budget for unfinished heads was exhausted.
     pub heads_rejected: Cell<u64>,
-    /// Closed: the input was not HTTP, or the client disconnected within a message.
+    /// Connections closed because of invalid HTTP or a disconnect in the middle of a message.
     pub protocol_errors: Cell<u64>,
-    /// Responses by the first digit of their status: 2, 4, 5. Others are rare and not counted.
+    /// Responses by status class. Other classes are rare and not counted.
     pub status_2xx: Cell<u64>,
     pub status_4xx: Cell<u64>,
     pub status_5xx: Cell<u64>,
@@ -65,7 +66,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server for at most this many connections at a time, on the executor of this core.
+    /// Creates a server with at most `connections_max` concurrent connections, on this core's
+    /// executor.
     pub fn with_limit(connections_max: usize) -> Server {
         Server { watches: Rc::new(ConnectionTable::new(connections_max)), tls: None }
     }
@@ -171,8 +173,8 @@ impl Server {
         }
     }
 
-    /// Closes all connections: each after its current response, all after [`limits::DRAIN_SECONDS`]
-    /// at the latest.
+    /// Closes each connection after its current response, or after [`limits::DRAIN_SECONDS`] at the
+    /// latest.
     pub async fn close(&self) {
         self.watches.end_all(Liveness::Finish);
         for _ in 0..u32::from(limits::DRAIN_SECONDS) * 100 {

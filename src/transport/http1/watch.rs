@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::task::Waker;
 
-/// State of a connection; each has its own deadline.
+/// The phase of a connection. Each phase has its own timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// Waiting for a request head, or reading it.
@@ -21,7 +21,7 @@ enum Phase {
     Idle,
 }
 
-/// Whether and how a connection must end.
+/// Indicates whether a connection may stay open, and otherwise how it must close.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Liveness {
     Open,
@@ -36,9 +36,8 @@ pub(super) enum Liveness {
 pub(super) struct ConnectionState {
     phase: Cell<Phase>,
     seconds_left: Cell<u16>,
-    /// The response is long-running, so the connection ends when the client closes its side.
-    /// Otherwise the response is still sent: `printf … | nc -N` closes its side right after the
-    /// request.
+    /// If set, the response is cancelled when the client closes its side. Other responses are still
+    /// sent, because `printf … | nc -N` closes its side right after the request.
     is_long_running: Cell<bool>,
     /// Bytes of the unfinished head, also counted in [`ConnectionTable::head_bytes`].
     head_bytes: Cell<usize>,
@@ -59,7 +58,7 @@ pub(super) struct ConnectionTable {
     /// Receive buffer, shared by all connections: it holds bytes until hyper takes them. It is
     /// allocated and zeroed once, not for each read.
     buffer: RefCell<Box<[u8]>>,
-    /// The connection whose bytes are in `buffer`, and how many.
+    /// The ID of the connection whose bytes are in `buffer`, and their length.
     buffer_owner: Cell<(u64, usize)>,
     pub(super) counters: Counters,
 }
@@ -166,8 +165,8 @@ impl ConnectionState {
         }
     }
 
-    /// Whether the connection may stay open. Stores `waker`, which is woken when that changes or
-    /// when the socket becomes ready for the pending operation.
+    /// Returns the connection's liveness. Stores `waker`, which is woken when the liveness changes
+    /// or the socket becomes ready for the pending operation.
     pub(super) fn liveness(&self, waker: &Waker) -> Liveness {
         let mut stored = self.waker.borrow_mut();
         if !stored.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
@@ -203,7 +202,8 @@ impl ConnectionState {
         self.table.buffer_owner.set((self.id, bytes));
     }
 
-    /// What this connection received last, if no other connection has received anything since.
+    /// Returns this connection's last received bytes, or nothing if another connection has since
+    /// overwritten the shared buffer.
     pub(super) fn last_received(&self) -> Vec<u8> {
         match self.table.buffer_owner.get() {
             (id, bytes) if id == self.id => self.table.buffer.borrow()[..bytes].to_vec(),
@@ -211,7 +211,7 @@ impl ConnectionState {
         }
     }
 
-    /// A request head is complete and passed to the handler.
+    /// Starts the response timeout. Called when a complete request head is passed to the handler.
     pub(super) fn on_request(&self) {
         self.release_head();
         self.set_phase(Phase::Responding, limits::RESPONSE_SECONDS);
@@ -221,12 +221,12 @@ impl ConnectionState {
         DeadlineExtension(Rc::clone(self))
     }
 
-    /// The handler has returned a response.
+    /// Starts the idle timeout. Called when the handler has returned a response.
     pub(super) fn on_response(&self) {
         self.set_phase(Phase::Idle, limits::IDLE_SECONDS);
     }
 
-    /// The request was rejected: the client gets a short time to read the error.
+    /// Starts the short timeout within which the client can read the error for a rejected request.
     pub(super) fn on_rejection(&self) {
         self.release_head();
         self.set_phase(Phase::Idle, limits::LINGER_SECONDS);
@@ -249,8 +249,8 @@ impl ConnectionState {
 pub struct DeadlineExtension(Rc<ConnectionState>);
 
 impl DeadlineExtension {
-    /// Gives the response this many seconds from now, if that is more than it has left. From then
-    /// on the handler is dropped when the client closes its side of the connection.
+    /// Extends the response deadline to at least `seconds` from now. From then on, the handler is
+    /// dropped if the client closes its side of the connection.
     pub fn extend_to(&self, seconds: u16) {
         if self.0.phase.get() == Phase::Responding {
             let left = self.0.seconds_left.get();
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn each_phase_has_its_deadline() {
+    fn connection_expires_after_the_timeout_of_its_phase() {
         let all = Rc::new(ConnectionTable::default());
         let head = all.register().unwrap();
         let answering = all.register().unwrap();

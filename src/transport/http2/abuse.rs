@@ -1,4 +1,4 @@
-//! Budgets for frames that cost the server work and the sender nothing.
+//! Rate limits for frames that are cheap to send but costly for the server to handle.
 //!
 //! One token bucket per class, refilled by time and by messages sent: honest clients send such
 //! frames in proportion to their calls, attackers do not. Sixteen bytes a connection.
@@ -39,7 +39,7 @@ const BUDGETS: [Budget; 5] = [
     Budget { burst: 1_000, per_second: 10, per_message: 1, reason: Reason::EmptyDataFlood },
 ];
 
-/// Refills happen in steps of this length, so that a busy connection seldom divides.
+/// Minimum interval between refills, so that a busy connection rarely pays for the division.
 const REFILL_STEP_MS: u32 = 100;
 
 #[derive(Debug, Clone, Copy)]
@@ -50,7 +50,6 @@ pub struct FrameLimiter {
 }
 
 impl FrameLimiter {
-    /// Full budgets at `now_ms`.
     pub fn new(now_ms: u32) -> Self {
         Self { spent: [0; BUDGETS.len()], refilled_ms: now_ms }
     }
@@ -78,7 +77,7 @@ impl FrameLimiter {
         }
     }
 
-    /// Returns tokens after a message was sent, or a frame of a message that had to wait.
+    /// Refills tokens after the server has sent a message, or one frame of a queued message.
     pub fn on_message_sent(&mut self) {
         for (spent, budget) in self.spent.iter_mut().zip(&BUDGETS) {
             *spent = spent.saturating_sub(budget.per_message);

@@ -71,7 +71,7 @@ const DATA_END: u8 = 2;
 const DATA_DISCARD: u8 = 4;
 /// A DATA frame is incomplete.
 const DATA_OPEN: u8 = 8;
-/// A part of it was passed on, even if empty.
+/// At least one chunk of the payload, possibly empty, has been delivered.
 const DATA_STARTED: u8 = 16;
 
 const PREFACE_DONE: u8 = 24;
@@ -101,14 +101,14 @@ pub struct Connection<C> {
     peer_window: u32,
     last_stream: u32,
     opened_ms: u32,
-    /// When bytes were last received.
+    /// Time at which bytes were last received.
     last_input_ms: u32,
     waiting_ms: u32,
     stuck_ms: u32,
     pending_bytes: u32,
     /// Bytes flushed from `out` that the socket has not taken yet, as reported by the caller.
     backlog: u32,
-    /// Streams whose requests are incomplete.
+    /// Number of streams whose requests are incomplete.
     unfinished: u16,
     preface: u8,
     flags: u8,
@@ -140,7 +140,7 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    /// Sends the server's SETTINGS. Like Nacos, before the client's preface has arrived.
+    /// Sends the server's SETTINGS without waiting for the client's preface, as Nacos does.
     pub fn send_preface(&mut self, core: &Core, out: &mut Vec<u8>) {
         settings::write_local(out, core.limits.streams_max);
         let more = limits::CONNECTION_WINDOW_BYTES - limits::WINDOW_BYTES_INITIAL;
@@ -152,7 +152,7 @@ impl<C: Default> Connection<C> {
         self.flags & WAITING != 0
     }
 
-    /// Requests that are incomplete, including bidirectional streams.
+    /// Number of incomplete requests, including open bidirectional streams.
     pub fn unfinished(&self) -> usize {
         usize::from(self.unfinished)
     }
@@ -190,7 +190,7 @@ impl<C: Default> Connection<C> {
         streams.into_iter().map(|stream| (stream.id, stream.call))
     }
 
-    /// The next event in `input`, which is advanced; `None` when all of it was used.
+    /// Parses the next event and advances `input`. Returns `None` when the input is exhausted.
     ///
     /// Appends responses to control frames to `out`. After an error `out` ends with a GOAWAY, and
     /// the rest of the input must be dropped.
@@ -274,7 +274,7 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    /// Checks that need only the head of a frame.
+    /// Validates a frame as far as its header allows.
     fn check_frame(&mut self, frame: &Frame) -> Result<(), Reason> {
         if self.flags & SETTINGS_SEEN == 0
             && (frame.kind != Kind::Settings || frame.has(frame::ACK))

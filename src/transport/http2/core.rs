@@ -1,4 +1,5 @@
-//! What the connections of one core share: limits, counters, header fields, buffers.
+//! State shared by the connections of one core: limits, counters, interned header fields and
+//! buffers.
 
 use super::counters::Counters;
 use super::hpack::encode::Presets;
@@ -18,7 +19,8 @@ pub struct Core {
     /// before each call.
     pub now_ms: u32,
     pub(super) pending: PendingMemory,
-    /// How much more pending output may be copied before connections get one frame at a time.
+    /// Bytes of pending output that may still be copied to send buffers. At zero, each connection
+    /// gets one frame at a time.
     pub(super) copy_budget: usize,
     pub(super) block_cache: BlockCache,
     pub(super) strings: DecodeBuffers,

@@ -19,7 +19,7 @@ pub enum ErrorCode {
     RefusedStream = 0x7,
     /// The stream is no longer needed.
     Cancel = 0x8,
-    /// The HPACK states of the two ends differ.
+    /// The HPACK state is out of sync with the peer.
     Compression = 0x9,
     /// The peer causes too much load.
     EnhanceYourCalm = 0xb,

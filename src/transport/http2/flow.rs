@@ -2,8 +2,8 @@
 
 use super::limits::WINDOW_BYTES_MAX;
 
-/// How much may be sent. Negative after the peer has lowered its initial window below what is in
-/// flight.
+/// The number of bytes that may be sent. Negative if the peer has lowered its initial window below
+/// the bytes in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SendWindow(i32);
 
@@ -18,7 +18,8 @@ impl SendWindow {
         self.0.max(0) as usize
     }
 
-    /// Adds the peer's credit, or a change of its initial window; `false` beyond 2^31-1.
+    /// Adds the peer's credit, or a change of its initial window. Returns `false` if the window
+    /// would exceed 2^31-1.
     #[must_use]
     pub fn add(&mut self, bytes: i64) -> bool {
         let sum = i64::from(self.0) + bytes;
@@ -52,7 +53,7 @@ impl ReceiveWindow {
         true
     }
 
-    /// The credit to send now: all received bytes, once they are half of the window.
+    /// Returns the increment for a WINDOW_UPDATE once half of the window is used.
     pub fn credit(&mut self, window: u32) -> Option<u32> {
         (self.0 >= window / 2).then(|| std::mem::take(&mut self.0))
     }

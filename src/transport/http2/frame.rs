@@ -2,7 +2,7 @@
 
 use super::error::ErrorCode;
 
-/// What a client sends before its first frame.
+/// The client connection preface, sent before the first frame.
 pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub const HEAD_BYTES: usize = 9;
 /// The maximum payload in both directions; the protocol's initial value, never raised.
@@ -26,12 +26,12 @@ pub enum Kind {
     Data = 0x0,
     /// Opens a stream or ends it with trailers.
     Headers = 0x1,
-    /// Deprecated, still sent.
+    /// Deprecated, but some clients still send it.
     Priority = 0x2,
     /// Terminates a stream immediately.
     RstStream = 0x3,
     Settings = 0x4,
-    /// Only servers may send it.
+    /// Sent only by servers, so receiving it is a protocol error.
     PushPromise = 0x5,
     /// Measures round trips and checks liveness.
     Ping = 0x6,

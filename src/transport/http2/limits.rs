@@ -16,31 +16,32 @@ pub const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
 pub const STREAMS_MAX: u32 = 256;
 /// The advertised limit of a header list, as in Nacos.
 pub const HEADER_LIST_BYTES: u32 = 8_192;
-/// The enforced limit of a header list. Above: the response is 431, and nothing is kept.
+/// The enforced limit of a header list. A larger list is discarded and gets a 431 response.
 pub const HEADER_LIST_BYTES_MAX: usize = 16_384;
-/// A larger header list is an attack: 16 KiB of one-byte references to a large entry.
+/// A decoded header list above this size is treated as an HPACK bomb, such as 16 KiB of one-byte
+/// references to a large entry.
 pub const HEADER_BOMB_BYTES: usize = 256 * 1024;
-/// The limit of an encoded header block. Above: GOAWAY.
+/// Maximum size of an encoded header block. A larger block closes the connection with GOAWAY.
 pub const HEADER_BLOCK_BYTES_MAX: usize = 16_384;
-/// Frames of one header block. A client that fills its frames needs two.
+/// Maximum frames per header block. A client that fills its frames needs two.
 pub const HEADER_BLOCK_FRAMES_MAX: u16 = 64;
-/// Memory for interned header fields on a core. Fields that are already interned cost nothing more,
-/// and 64 MiB are enough for 6,000 connections that fill their tables with their own short fields.
-/// Above: such a connection is closed.
+/// Maximum memory for interned header fields per core. Fields that are already interned cost
+/// nothing more, and 64 MiB are enough for 6,000 connections that fill their tables with their own
+/// short fields. A connection that would exceed the limit is closed.
 pub const ATOM_BYTES_MAX: usize = 64 << 20;
-/// Output written ahead of the socket. Above: DATA is queued, as shared slices.
+/// Maximum output buffered for a connection's socket. Further DATA is queued as shared slices.
 pub const OUT_BYTES_MAX: usize = 256 * 1024;
-/// Output written ahead of the sockets by all connections of a core. Above: each writes only one
-/// frame ahead, so that a body that is sent to thousands of slow readers is not copied for each of
-/// them.
+/// Maximum output buffered for all sockets of a core. Beyond it, each connection buffers only one
+/// frame, so that a body for thousands of slow readers is not copied for each of them.
 pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
-/// Further output of frames outside flow control. Above: the connection is closed.
+/// Extra buffer space for frames that are not flow-controlled. A connection that exceeds it is
+/// closed.
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
-/// Output that waits for flow control or a slow socket. Above: the connection is closed. Larger
-/// than the largest message.
+/// Maximum output per connection that waits for flow control or a slow socket; more than the
+/// largest message. A connection that exceeds it is closed.
 pub const PENDING_BYTES_MAX: usize = 16 << 20;
-/// Memory of a core's pending output, where a shared body counts once. Above: the connection that
-/// adds to it is closed.
+/// Maximum memory for a core's pending output, where a shared body counts once. A connection that
+/// would exceed it is closed.
 pub const CORE_PENDING_BYTES_MAX: usize = 512 << 20;
 /// Time limit for the preface and the first SETTINGS.
 pub const PREFACE_MS: u32 = 5_000;
@@ -48,7 +49,7 @@ pub const PREFACE_MS: u32 = 5_000;
 pub const FRAME_MS: u32 = 10_000;
 /// Time limit for acknowledging the server's SETTINGS.
 pub const SETTINGS_ACK_MS: u32 = 10_000;
-/// How long pending output, or a full socket, may make no progress.
+/// Timeout for pending output or a full socket that makes no progress.
 pub const STALL_MS: u32 = 30_000;
 /// Idle time after which the server sends a PING; 0 disables it. Nacos uses two hours.
 pub const KEEP_ALIVE_MS: u32 = 7_200_000;

@@ -32,7 +32,8 @@ pub struct PendingMemory {
     references: HashMap<(usize, usize), usize, RandomState>,
 }
 
-/// Address and length. A chunk keeps its body alive, so the address cannot be reused meanwhile.
+/// Identifies a shared body by its address and length. A chunk keeps its body alive, so the address
+/// cannot be reused meanwhile.
 fn identity(body: &Bytes) -> (usize, usize) {
     (body.as_ptr().addr(), body.len())
 }
@@ -47,7 +48,8 @@ impl PendingMemory {
         self.references.contains_key(&identity(body))
     }
 
-    /// Counts bytes until the returned chunk is passed to [`Self::release`].
+    /// Wraps `bytes` in a chunk and counts its memory until the chunk is passed to
+    /// [`Self::release`].
     pub fn retain(&mut self, bytes: Bytes, is_shared: bool) -> Chunk {
         let is_first = !is_shared || {
             let references = self.references.entry(identity(&bytes)).or_default();

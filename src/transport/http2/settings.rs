@@ -19,7 +19,8 @@ const FRAME_SIZES: std::ops::RangeInclusive<u32> = 16_384..=16_777_215;
 /// sends small heads and frames of at most the initial size.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct PeerSettings {
-    /// The lowest value given: the decoder may have shrunk its table in between.
+    /// The smallest table size in the frame, because the peer's decoder may have shrunk to it
+    /// before a later increase.
     pub header_table_bytes: Option<u32>,
     /// The initial window of every stream.
     pub initial_window: Option<u32>,

@@ -29,22 +29,22 @@ pub const HEAD_SENT: u8 = 8;
 /// How a response, or a part of it, ends.
 #[derive(Debug, Clone, Copy)]
 pub enum End<'a> {
-    /// More will follow.
+    /// The stream stays open.
     Open,
-    /// With END_STREAM on the last frame.
+    /// The stream ends with END_STREAM on the last frame.
     Stream,
-    /// With trailers.
+    /// The stream ends with these trailers.
     Trailers(super::hpack::Block<'a>),
 }
 
-/// What follows pending output.
+/// How a stream ends after its pending output is sent.
 #[derive(Debug)]
 pub enum PendingEnd {
-    /// Not known yet.
+    /// The response has not ended yet.
     Open,
     /// END_STREAM on the last DATA frame.
     Stream,
-    /// The preset trailers of a success.
+    /// The preset trailers of a successful response.
     Done,
     /// Other trailers, encoded.
     Plain(Box<[u8]>),
@@ -59,7 +59,7 @@ pub struct PendingOutput {
     pub end: PendingEnd,
 }
 
-/// A stream, and what the layer above stores with it.
+/// A stream and the upper layer's state for it.
 #[derive(Debug)]
 pub struct Stream<C> {
     pub id: u32,
@@ -68,10 +68,9 @@ pub struct Stream<C> {
     pub receive: ReceiveWindow,
     /// The rest of the announced `content-length`, or [`LENGTH_UNKNOWN`].
     pub length_left: u32,
-    /// [`REMOTE_CLOSED`], [`LOCAL_CLOSED`], [`END_QUEUED`], [`HEAD_SENT`].
+    /// A bit set of [`REMOTE_CLOSED`], [`LOCAL_CLOSED`], [`END_QUEUED`] and [`HEAD_SENT`].
     pub flags: u8,
     pub pending: Option<Box<PendingOutput>>,
-    /// The data of the layer above.
     pub call: C,
 }
 
@@ -184,11 +183,11 @@ pub struct ClosedStreams {
 /// Which side ended a closed stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClosedBy {
-    /// The peer ended or reset it: no more frames are allowed.
+    /// The peer ended or reset the stream, so further frames are an error.
     Peer,
-    /// The server reset it: frames may have been in flight.
+    /// The server reset the stream, so the peer's frames may still be in flight.
     Local,
-    /// Unknown: it is no longer remembered.
+    /// The stream is not among the recently closed ones.
     Unknown,
 }
 
@@ -226,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_works_after_removals() {
+    fn remaining_streams_are_found_after_removals() {
         let mut streams = Streams::default();
         for id in (1..200).step_by(2) {
             streams.open(stream(id));

@@ -19,11 +19,11 @@ pub enum UrlError {
 /// A parsed URL. Its fragment is discarded, since it is never sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// In lower case.
+    /// The scheme, in lower case.
     pub scheme: String,
-    /// An IPv6 address has no brackets.
+    /// The host name or address. An IPv6 address has no brackets.
     pub host: String,
-    /// `None` if the URL has no port, whatever the scheme's default is.
+    /// The explicit port, if any. The scheme's default is not filled in.
     pub port: Option<u16>,
     /// The path and the query; begins with a slash.
     pub target: String,

@@ -12,11 +12,11 @@ use percent_encoding::percent_decode;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Bytes of a decoded header list: twice the default of gRPC implementations.
+/// Maximum size of a decoded header list: twice the default of gRPC implementations.
 const HEADER_BYTES_MAX: u32 = 16 * 1024;
 
-/// `h2` closes a connection whose unread small DATA frames exceed a budget. Each costs up to 256
-/// bytes of it, and all concurrent calls may complete in one burst.
+/// Budget for unread small DATA frames; `h2` closes a connection that exceeds it. Each frame costs
+/// up to 256 bytes, and all concurrent calls may complete in one burst.
 const FRAME_BUDGET_BYTES: usize = 32 * 1024;
 const FRAME_BUDGET_BYTES_PER_CALL: usize = 1024;
 
@@ -40,7 +40,7 @@ pub enum CallError {
     NoStatus,
     #[error("the response is not exactly one uncompressed message")]
     InvalidMessage,
-    /// For callers, which decode the message.
+    /// The response message cannot be decoded. Created by callers, which do the decoding.
     #[error("{0}")]
     Decode(String),
 }
@@ -60,7 +60,7 @@ pub struct Options<'a> {
     pub is_tls: bool,
     pub authority: &'a str,
     pub user_agent: &'static str,
-    /// A call with a longer response body fails.
+    /// Maximum size of a response body. A larger one fails the call.
     pub response_bytes_max: usize,
     /// The most calls that the caller has in flight; sizes the limits of `h2`.
     pub concurrent_calls: usize,
@@ -96,7 +96,7 @@ impl Client {
             .handshake(stream)
             .await?;
         let scheme = if is_tls { Scheme::HTTPS } else { Scheme::HTTP };
-        // Each call in flight receives the connection's error itself.
+        // Ignore the connection's error: each in-flight call receives it too.
         let connection = async { drop(connection.await) }.boxed_local();
         Ok((Self { sender, scheme, authority, user_agent, response_bytes_max }, connection))
     }
@@ -178,8 +178,8 @@ fn unframe(body: Vec<u8>) -> Option<Bytes> {
     is_complete.then(|| Bytes::from(body).slice(PREFIX_BYTES..))
 }
 
-/// The destructor of [`RecvStream`] panics if an earlier panic in `h2` has poisoned its lock, and a
-/// second panic during unwinding aborts the process. The socket is not leaked.
+/// Leaks a [`RecvStream`] during a panic. Its destructor would panic again on `h2`'s poisoned lock,
+/// which aborts the process. The socket is not leaked.
 struct LeakOnPanic(Option<RecvStream>);
 
 impl Drop for LeakOnPanic {

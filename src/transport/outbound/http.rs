@@ -25,8 +25,8 @@ pub use ureq::{Agent, Body, Error, Proxy};
 /// Capacity of [`ResolvedSocketAddrs`].
 const ADDRESSES_MAX: usize = 16;
 
-/// The settings that all clients start from: no redirects, no proxy, and every status is a
-/// response. Without `trust`, HTTPS requests fail.
+/// The base configuration of all clients: no redirects, no proxy, and HTTP error statuses are not
+/// errors. Without `trust`, HTTPS requests fail.
 pub fn config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
     let roots = trust.map(Trust::roots).unwrap_or_default();
     let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
@@ -52,9 +52,9 @@ pub fn single_use(
     single_use_restricted(trust, io_timeout, exchange_timeout, |_| true)
 }
 
-/// [`single_use`] for URLs from users: it connects only to addresses that `is_allowed`. The check
-/// is applied to the resolved addresses that the connection then uses. If none is allowed, the
-/// request fails with [`ErrorKind::PermissionDenied`].
+/// Like [`single_use`], for user-supplied URLs: connects only to addresses accepted by
+/// `is_allowed`. The check applies to the resolved addresses that the connection then uses. If none
+/// is allowed, the request fails with [`ErrorKind::PermissionDenied`].
 pub fn single_use_restricted(
     trust: Option<&Trust>,
     io_timeout: Duration,
@@ -73,8 +73,6 @@ pub fn single_use_restricted(
     Agent::with_parts(config.build(), connector, BoundedResolver(Box::new(is_allowed)))
 }
 
-/// # Errors
-/// The body is truncated or exceeds `bytes_max`, or the connection fails.
 pub fn read_body(response: Response<Body>, bytes_max: u64) -> Result<Vec<u8>, Error> {
     response.into_body().into_with_config().limit(bytes_max).read_to_vec()
 }

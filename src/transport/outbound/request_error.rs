@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_response_is_described() {
+    fn error_message_describes_the_invalid_response() {
         for (response, expected) in [
             ("", "the server closed the connection"),
             ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\na", "the server closed the connection"),

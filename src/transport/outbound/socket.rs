@@ -20,7 +20,7 @@ pub struct Socket<S: AsFd> {
 }
 
 impl<S: AsFd> Socket<S> {
-    /// The socket closes with its last owner.
+    /// Wraps a shared socket, which is closed when the last reference is dropped.
     pub fn new(inner: Rc<Pollable<S>>) -> Self {
         Self { inner, received: Rc::default(), received_max: u64::MAX, since_yield: 0 }
     }
@@ -96,7 +96,7 @@ where
         Poll::Ready(Ok(()))
     }
 
-    /// Closing is left to the socket's owners.
+    /// Does nothing: the socket is closed when the last reference is dropped.
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -100,7 +100,7 @@ impl Trust {
     }
 }
 
-/// The standard verification, against a fixed address.
+/// Verifies the server's certificate against a fixed IP address instead of the server name.
 #[derive(Debug)]
 struct AddressVerifier {
     address: IpAddr,

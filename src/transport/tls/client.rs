@@ -13,9 +13,9 @@ use std::sync::Arc;
 /// How strictly the server's certificate is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VerifyMode {
-    /// It must chain to a trusted CA; the host name is not checked.
+    /// The certificate must chain to a trusted CA. The host name is not checked.
     Ca,
-    /// It must chain to a trusted CA and match the host name.
+    /// The certificate must chain to a trusted CA and match the host name.
     Full,
 }
 
@@ -57,7 +57,8 @@ struct Policy {
     webpki: Arc<WebPkiServerVerifier>,
 }
 
-/// Accepts any certificate if it has no policy.
+/// Verifies the server's certificate according to `policy`. Without a policy, any certificate is
+/// accepted.
 #[derive(Debug)]
 struct CertVerifier {
     policy: Option<Policy>,

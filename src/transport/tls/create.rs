@@ -22,7 +22,7 @@ const BACKDATE: Duration = DAY;
 /// A certificate and its private key, in PEM.
 #[derive(Debug)]
 pub struct GeneratedCert {
-    /// Its role, which is also the prefix of its file names.
+    /// The certificate's role, which is also the prefix of its file names.
     pub name: &'static str,
     pub certificate: String,
     pub key: String,

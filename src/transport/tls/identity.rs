@@ -103,7 +103,7 @@ fn normalized(pem: &[u8]) -> String {
     text.split(['\n', '\r']).map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
-/// The certificates of a PEM file, or the one of a DER file.
+/// Parses all certificates of a PEM file, or the single certificate of a DER file.
 pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let parsed: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
@@ -138,7 +138,8 @@ fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
     if store.first() != Some(&DER) {
         return Err(ConfigError::NotPkcs12);
     }
-    // Relaxed: trust is decided by the settings, not by attributes that only Java writes.
+    // Use the relaxed policy, because trust is decided by the settings, not by attributes that only
+    // Java writes.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
         .map_err(ConfigError::StoreDecryption)
 }

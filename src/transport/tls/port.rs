@@ -1,4 +1,4 @@
-//! What all TLS connections of a port share.
+//! State shared by all TLS connections of a port.
 
 use crate::tls::handshakes::HandshakeStats;
 use arc_swap::ArcSwap;
@@ -19,7 +19,6 @@ impl Port {
         Self { config: ArcSwap::from_pointee(config), allow_plaintext, handshakes }
     }
 
-    /// The configuration for a new connection.
     pub fn config(&self) -> Arc<ServerConfig> {
         self.config.load_full()
     }

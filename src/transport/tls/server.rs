@@ -31,7 +31,7 @@ pub enum ClientAuth {
 pub struct ServerOptions<'a> {
     pub identity: Identity,
     pub clients: ClientAuth,
-    /// Comma-separated Java names; empty selects all safe ones.
+    /// Comma-separated TLS versions under their Java names. Empty selects all safe versions.
     pub versions: &'a str,
     pub ciphers: &'a str,
     /// The application protocol, for ALPN.
@@ -67,7 +67,8 @@ fn split_names(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ':', ' ']).map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// Ignores unknown cipher suites: lists written for Java often include insecure ones.
+/// Builds a crypto provider restricted to `ciphers`. Unknown suites are ignored, because lists
+/// written for Java often include insecure ones.
 fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
     let mut provider = ring::default_provider();
     let name =

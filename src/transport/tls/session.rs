@@ -102,7 +102,7 @@ impl Session {
         Ok(received)
     }
 
-    /// Returns how many bytes of `input` were used.
+    /// Processes the TLS records in `input` and returns the number of bytes consumed.
     fn process(
         &mut self,
         input: &mut [u8],

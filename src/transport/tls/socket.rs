@@ -11,7 +11,8 @@ const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: clo
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
     this port requires TLS: use https://...";
 
-/// A connection. Reads and writes return `WouldBlock` where they would have to wait.
+/// A TLS connection on a non-blocking socket. Reads and writes return `WouldBlock` instead of
+/// waiting.
 #[derive(Debug)]
 pub struct Socket {
     stream: StreamOwned<ServerConnection, TcpStream>,
@@ -21,7 +22,7 @@ pub struct Socket {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// Nothing has arrived.
+    /// No bytes have been received yet.
     New,
     Handshake,
     Open,
@@ -116,7 +117,7 @@ impl Socket {
     /// Sends `close_notify` and shuts down the write side.
     ///
     /// # Errors
-    /// As for [`Self::flush`]; then call it again.
+    /// See [`Self::flush`]. After `WouldBlock`, call this method again.
     pub fn shut_down(&mut self) -> io::Result<()> {
         self.stream.conn.send_close_notify();
         self.flush()?;

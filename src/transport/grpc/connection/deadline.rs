@@ -7,9 +7,9 @@ use crate::http2::stream::{REMOTE_CLOSED, Stream};
 enum Due {
     Never,
     At(u32),
-    /// Passed: the client has given up, or its request did not end in time.
+    /// The client's timeout has passed, or its request did not end in time.
     Expired,
-    /// Passed: the response was sent, but the client has not ended its request.
+    /// The response was sent, but the client did not end its request in time.
     Lingering,
 }
 
@@ -69,8 +69,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Resets the streams that the peer does not read, provided that it has a working bidirectional
-    /// stream, on which a registered instance may depend. Otherwise the connection is closed.
+    /// Resets the streams that the peer does not read. Does nothing unless the peer has a working
+    /// bidirectional stream, on which a registered instance may depend; without one, the caller
+    /// closes the connection.
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
             self.http2.streams().iter().partition(|stream| stream.pending.is_some());
@@ -109,7 +110,8 @@ impl Connection {
                 service.reset(stream, method);
             }
         }
-        // No effect if the request had ended: then the trailers have closed the stream.
+        // This is a no-op if the request had ended, because the trailers have then closed the
+        // stream.
         self.reset_stream(stream, ErrorCode::Cancel, codec, out);
     }
 }

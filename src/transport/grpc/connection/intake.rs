@@ -25,7 +25,7 @@ impl Rejection {
     fn status(self, bytes_max: usize) -> (Status, String) {
         let internal = |text: &str| (Status::Internal, text.to_owned());
         match self {
-            // The same text as Nacos, because clients show it.
+            // Use Nacos' exact text, because clients display it.
             Self::TooLarge(bytes) => (
                 Status::ResourceExhausted,
                 format!("gRPC message exceeds maximum size {bytes_max}: {bytes}"),
@@ -124,8 +124,8 @@ impl<S: Service> MessageReader<'_, S> {
         if end { self.end() } else { Ok(()) }
     }
 
-    /// The prefix at the start of `rest`, and the length of prefix and message, if the message is
-    /// complete.
+    /// If `rest` starts with a complete message, returns its prefix and its length including the
+    /// prefix.
     fn complete_message(&self, rest: &[u8]) -> Result<Option<(Prefix, usize)>, Rejection> {
         let Some(bytes) = rest.first_chunk() else { return Ok(None) };
         let prefix = self.parse_prefix(bytes)?;
@@ -196,7 +196,8 @@ impl<S: Service> MessageReader<'_, S> {
         Ok(left)
     }
 
-    /// Passes the buffered message on if it is complete; returns `false` if it is not.
+    /// Delivers the buffered message to the service if it is complete. Returns whether it was
+    /// delivered.
     fn deliver_buffered(&mut self) -> Result<bool, Rejection> {
         let complete = |partial: &PartialMessage| {
             partial.total_bytes > 0 && partial.bytes.len() == partial.total_bytes

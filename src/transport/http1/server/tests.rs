@@ -246,7 +246,7 @@ fn unescaped_target_gets_400_with_the_location() {
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
     let message =
         "query parameter 'metadata' contains the character \", which must be encoded as %22";
-    // Alone, after another request, and with a truncated body.
+    // Send the invalid request alone, after another request, and with a truncated body.
     for (before, after) in [("", "{}"), ("GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "{}"), ("", "")] {
         let text = exchange(&core, &format!("{before}{bad}{after}"));
         assert_eq!(text.matches("HTTP/1.1 200 OK").count(), usize::from(!before.is_empty()));
@@ -282,7 +282,7 @@ fn rejected_client_is_disconnected() {
 }
 
 #[test]
-fn bodies_are_bounded() {
+fn body_over_the_limit_gets_413() {
     let core = Core::start();
     let post = |body: &str| {
         let length = body.len();
@@ -311,7 +311,7 @@ fn large_response_is_sent_completely() {
 }
 
 #[test]
-fn connections_are_limited() {
+fn connections_over_the_limit_are_closed() {
     const LIMIT: usize = 64;
     let core = Core::with_limit(LIMIT);
     let peers: Vec<_> = (0..LIMIT).map(|_| core.peer()).collect();

@@ -70,9 +70,10 @@ impl<C: Default> Connection<C> {
         Ok(())
     }
 
-    /// Acknowledgements and HEADERS are not subject to flow control, so a client that leaves them
-    /// unread must not trigger more. The backlog does not count: it was checked while it was in
-    /// `out`, and a client that pings during a download may have both full of DATA.
+    /// Fails if the client has left too much output unread. Acknowledgements and HEADERS are not
+    /// flow-controlled, so such a client must not trigger more of them. The backlog is not counted:
+    /// it was checked while it was in `out`, and a client that pings during a download may have
+    /// both full of DATA.
     pub(super) fn check_unread(&self, out: &[u8]) -> Result<(), Reason> {
         let bound = limits::OUT_BYTES_MAX + limits::OUT_CONTROL_BYTES_MAX;
         if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }

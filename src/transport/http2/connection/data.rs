@@ -51,7 +51,8 @@ impl<C: Default> Connection<C> {
         Ok(None)
     }
 
-    /// DATA for a closed stream: dropped, unless the peer itself had ended it.
+    /// Discards DATA for a closed stream. If the peer itself had ended the stream, this is a
+    /// connection error.
     fn late_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         if self.closed_streams.find(id) == ClosedBy::Peer {
             return Err(Reason::StreamClosed);

@@ -57,8 +57,8 @@ impl<C: Default> Connection<C> {
         Err(self.close(reason, core, out))
     }
 
-    /// Whether pending output has timed out although the peer reads the socket and has connection
-    /// credit: it has only stopped reading some streams.
+    /// Returns true if pending output has timed out only because of per-stream flow control: the
+    /// peer still reads the socket and has connection credit.
     pub fn has_stalled_streams(&self, core: &Core) -> bool {
         self.flags & (STUCK | CLOSED) == STUCK
             && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.stall_ms

@@ -69,8 +69,8 @@ impl<C: Default> Connection<C> {
         self.handle_block(frame.stream, end, false, &block, core, out)
     }
 
-    /// Handles a complete header block. It is always decoded, to keep the HPACK states of both ends
-    /// equal.
+    /// Handles a complete header block. The block is always decoded, to keep the HPACK state in
+    /// sync with the peer.
     fn handle_block<'i>(
         &mut self,
         id: u32,
@@ -192,7 +192,7 @@ impl<C: Default> Connection<C> {
         Ok(Some(Event::Data { stream: id, bytes: &[], end: true }))
     }
 
-    /// A header block for a closed stream.
+    /// Handles a header block for a closed stream.
     fn late_head(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         match self.closed_streams.find(id) {
             ClosedBy::Peer => Err(Reason::StreamClosed),

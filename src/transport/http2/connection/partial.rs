@@ -1,4 +1,4 @@
-//! Incomplete frames. The buffer exists only while there is one.
+//! Buffering of incomplete frames. The buffer is allocated only while a frame is incomplete.
 
 use super::*;
 

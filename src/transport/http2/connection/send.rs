@@ -44,9 +44,9 @@ impl Body<'_> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendResult {
-    /// Everything is in `out`.
+    /// All output was written to `out`.
     Written,
-    /// Part of it is queued until the peer can receive it.
+    /// Some output is queued until the peer can receive it.
     Queued,
     /// The stream does not exist, or its response has ended.
     Gone,
@@ -87,7 +87,7 @@ impl<C: Default> Connection<C> {
             stream.send.take(bytes);
             self.send.take(bytes);
             let flags = if matches!(end, End::Stream) { frame::END_STREAM } else { 0 };
-            // Reserve once: growing in steps would copy the buffer twice for one list.
+            // Reserve once, because growing in steps would copy the buffer twice for one message.
             out.reserve(HEAD_BYTES + bytes + TRAILERS_BYTES);
             frame::write_head(out, bytes, Kind::Data, flags, id);
             out.extend_from_slice(body.prefix);

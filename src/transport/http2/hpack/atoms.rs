@@ -21,8 +21,7 @@ const FREE: u32 = u32::MAX;
 const ATOMS_MAX: usize = (1 << 31) - 1;
 /// Buckets of an empty table. Doubled when there are as many atoms as buckets.
 const BUCKETS_MIN: usize = 64;
-/// The memory of an atom besides its text: the record, its share of the buckets, rounding by the
-/// allocator.
+/// Memory overhead per atom: the record, its share of the buckets, and allocator rounding.
 const ATOM_OVERHEAD_BYTES: usize = 56;
 
 struct Atom {
@@ -70,13 +69,13 @@ impl Atoms {
         self.live == 0
     }
 
-    /// Memory of text and records.
+    /// Total memory of all atoms, including overhead.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Returns the atom of a field with one more reference; `None` if it is new and the limit is
-    /// reached.
+    /// Interns a field and takes a reference to its atom. Returns `None` if the field is new and
+    /// the memory limit is reached.
     pub fn intern(&mut self, name: &[u8], value: &[u8]) -> Option<AtomId> {
         let hash = self.hasher.hash_one((name, value)) as u32;
         let mut at = self.buckets[self.bucket(hash)];
@@ -187,7 +186,6 @@ impl Atoms {
         hash as usize & (self.buckets.len() - 1)
     }
 
-    /// Name, value and kind of an atom.
     pub fn get(&self, id: AtomId) -> (&[u8], &[u8], FieldKind) {
         let atom = &self.atoms[id.0 as usize];
         let (name, value) = atom.text.split_at(usize::from(atom.name_bytes));

@@ -1,8 +1,8 @@
 //! Caches the last decoded header block.
 //!
-//! Usually a client's head is some eight indices, and clients of one SDK all send the same. If the
-//! block and the entries it refers to are equal to the last ones, so is the decoded head. Comparing
-//! them costs a tenth of decoding.
+//! A request head usually consists of about eight indices, and all clients of one SDK send the same
+//! ones. If a block and the entries it refers to equal the previous ones, the previous head is
+//! reused. The comparison costs a tenth of decoding.
 
 use super::static_table;
 use super::table::Table;
@@ -21,7 +21,7 @@ pub struct BlockCache {
     bytes: usize,
 }
 
-/// The dynamic index of a one-byte reference.
+/// Returns the index of a one-byte indexed field if it refers to the dynamic table.
 fn dynamic_index(byte: u8) -> Option<usize> {
     let index = usize::from(byte & 0x7f);
     (index > static_table::LEN).then_some(index)
@@ -65,7 +65,7 @@ mod tests {
     use super::super::{Atoms, Head, decode, decode::DecodeBuffers, encode};
     use super::*;
 
-    /// A table with one field, and its state after decoding a reference to it.
+    /// Returns a table with the single field `x: value`, built by decoding a header block.
     fn table_of(value: &[u8], atoms: &mut Atoms, head: &mut Head, cache: &mut BlockCache) -> Table {
         let mut table = Table::default();
         let mut block = Vec::new();

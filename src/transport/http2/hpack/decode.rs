@@ -14,7 +14,7 @@ use crate::http2::limits::HEADER_BOMB_BYTES;
 pub enum HpackError {
     /// The block ends inside a field, or an integer is too long.
     Truncated,
-    /// No table has this index.
+    /// The index is in neither the static nor the dynamic table.
     BadIndex,
     /// Bad padding, or EOS inside a string.
     BadHuffman,
@@ -59,7 +59,7 @@ pub fn decode(
             decode_literal(&mut rest, 6, table, atoms, strings)?;
             let (name, value) = (&strings.name, &strings.value);
             match table.insert(name, value, atoms).ok_or(HpackError::AtomsFull)? {
-                // Already interned by other connections: neither copied nor classified again.
+                // Use the interned atom, which avoids copying and classifying the field again.
                 Inserted::Entry(Entry::Atom(id)) => head.push_atom(id, atoms),
                 Inserted::Entry(Entry::Packed(_)) | Inserted::TooLarge => {
                     head.push_literal(name, value);

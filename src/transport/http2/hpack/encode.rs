@@ -23,13 +23,13 @@ pub enum Block<'a> {
 
 /// One preset in all its encodings.
 pub struct Preset {
-    /// Without the dynamic table.
+    /// Encoding that does not use the dynamic table.
     plain: Vec<u8>,
-    /// Adds the fields to the dynamic table.
+    /// Encoding for the first use, which adds the fields to the dynamic table.
     first: Vec<u8>,
-    /// Refers to the fields if they were added last.
+    /// Indexed encoding, valid while this preset's fields are the newest table entries.
     newest: Vec<u8>,
-    /// Refers to the fields if the other preset was added after them.
+    /// Indexed encoding, valid once the other preset's fields were added after this one's.
     older: Vec<u8>,
     /// The size of the fields in the peer's table.
     table_bytes: u32,
@@ -126,19 +126,20 @@ pub fn status(out: &mut Vec<u8>, code: &str) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerTable {
     Empty,
-    /// It holds the headers preset.
+    /// The table holds the headers preset.
     Head,
-    /// It holds both presets.
+    /// The table holds both presets.
     Both,
-    /// It is too small: only plain encodings are used.
+    /// The table is too small for the presets, so only plain encodings are used.
     TooSmall,
 }
 
-/// Which presets the peer's table holds. Six bytes a connection.
+/// The HPACK encoder of one connection. It only tracks which presets the peer's table holds, in six
+/// bytes.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder {
     peer_table: PeerTable,
-    /// A smaller size that the next block must announce first (RFC 7541, 4.2).
+    /// A reduced table size that the next block must announce first (RFC 7541, 4.2).
     announce: Option<u16>,
 }
 

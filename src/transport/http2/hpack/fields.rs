@@ -8,7 +8,7 @@ use super::static_table;
 pub enum FieldKind {
     Method,
     Scheme,
-    /// `:path`, not empty
+    /// A non-empty `:path`.
     Path,
     Authority,
     ContentLength,
@@ -234,7 +234,7 @@ impl Head {
         self.content_length
     }
 
-    /// The other fields in order, as (name, value), including malformed ones.
+    /// Iterates over the regular and malformed fields in order, as (name, value).
     pub fn fields<'a>(&'a self, atoms: &'a Atoms) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         self.fields.iter().map(|source| self.resolve(*source, atoms))
     }

@@ -48,7 +48,7 @@ impl Packed {
         f(&text[start..])
     }
 
-    /// Bytes of name and value.
+    /// Combined length of the field's name and value.
     pub fn bytes(self) -> usize {
         NAME.len() + self.with_text(<[u8]>::len)
     }

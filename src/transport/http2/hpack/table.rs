@@ -27,7 +27,8 @@ pub enum Entry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inserted {
     Entry(Entry),
-    /// It is larger than the table, which it has emptied. That is no error (RFC 7541, 4.4).
+    /// The field is larger than the table, so the table was emptied. This is not an error (RFC
+    /// 7541, 4.4).
     TooLarge,
 }
 
@@ -57,12 +58,13 @@ impl Default for Table {
 }
 
 impl Table {
-    /// The entry of an HPACK index after the static table.
+    /// Looks up an HPACK index in the dynamic table. Its indices follow those of the static table.
     pub fn get(&self, index: usize) -> Option<Entry> {
         self.slot(index).map(|slot| Slot(slot).entry())
     }
 
-    /// The stored form of the entry. Equal in two tables of a core if the fields are equal.
+    /// Returns the stored form of an entry. Equal fields have the same stored form in all tables of
+    /// a core.
     pub(super) fn slot(&self, index: usize) -> Option<u32> {
         let from_newest = index.checked_sub(static_table::LEN + 1)?;
         let position = self.entries.len().checked_sub(from_newest + 1)?;

@@ -52,7 +52,8 @@ fn concurrent_calls_get_their_own_responses() {
             let _server = spawn(echo(theirs, streams_max));
             let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
             let _connection = spawn(connection);
-            // An oversized response fails only its call. The server's limit is known after it.
+            // An oversized response fails only its own call. This first call also ensures that the
+            // client has received the server's stream limit.
             let oversized = client.call("/s/m", &[0; 1_001]).unwrap().await;
             assert!(matches!(oversized, Err(CallError::TooLarge(_))), "{oversized:?}");
             let messages: Vec<_> = (0..1_024).map(|number| format!("{number:100}")).collect();

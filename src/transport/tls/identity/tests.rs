@@ -73,14 +73,14 @@ fn a_version_1_certificate_is_served_and_matched_with_its_key() {
 }
 
 #[test]
-fn an_ec_key_of_keytool_is_loaded_although_it_lacks_the_public_key() {
+fn keytool_ec_key_without_public_key_is_loaded() {
     let identity = Identity::from_store(include_bytes!("testdata/java.p12"), "changeit", "");
     let provider = rustls::crypto::ring::default_provider();
     identity.expect("a key").certified_key(&provider).expect("a usable key");
 }
 
 #[test]
-fn errors_do_not_quote_a_key_whose_line_breaks_are_lost() {
+fn pem_errors_do_not_leak_a_key_without_line_breaks() {
     for separator in ["", " ", "\\n"] {
         let joined = String::from_utf8_lossy(KEY).replace('\n', separator);
         let as_key = private_key(joined.as_bytes(), "").unwrap_err();

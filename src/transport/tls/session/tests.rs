@@ -71,7 +71,7 @@ fn exchange(
     }
 }
 
-/// Returns what the client reads.
+/// Feeds the server's output to the client and returns the decrypted data.
 fn client_read(client: &mut ClientConnection, mut out: &[u8]) -> Result<Vec<u8>, String> {
     let mut plain = Vec::new();
     while !out.is_empty() {
@@ -147,7 +147,7 @@ fn sends_no_plaintext_and_alerts_on_invalid_records() {
     assert_eq!(out.first(), Some(&21), "an alert");
 }
 
-/// A panic would abort the process.
+/// Corrupt input must not cause a panic, which would abort the process.
 #[test]
 fn corrupt_input_is_rejected_without_panic() {
     let [ca, server_cert, client_cert] = generate();
