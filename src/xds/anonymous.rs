@@ -16,8 +16,9 @@ impl AnonymousAccess {
         Self { networks: networks.to_vec(), namespaces: namespaces.into() }
     }
 
-    /// `None` unless the peer is in a listed network. Loopback is not implied, because a sidecar
-    /// proxy forwards every client from a loopback address.
+    /// Returns the namespaces that `peer` may read without credentials, or `None` if it is not in a
+    /// listed network. Loopback is not implied, because a sidecar proxy forwards every client from
+    /// a loopback address.
     pub(crate) fn namespaces(&self, peer: IpAddr) -> Option<Rc<[String]>> {
         let is_listed = self.networks.iter().any(|network| network.contains(peer.to_canonical()));
         is_listed.then(|| Rc::clone(&self.namespaces))

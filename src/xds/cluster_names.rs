@@ -29,7 +29,8 @@ impl ClusterNames {
             Some(names) if !names.contains(&state.cluster_name) => {
                 return Rc::clone(names.iter().min().unwrap_or(&state.cluster_name));
             }
-            // The usual case. The shared name no longer changes.
+            // Usually the proxy already uses the shared name. That name no longer changes, so drop
+            // the entry.
             Some(_) => _ = adopted.remove(key),
             None => {}
         }

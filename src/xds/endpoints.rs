@@ -53,7 +53,7 @@ pub fn usable(instances: &[Instance]) -> Vec<UsableInstance<'_>> {
     all
 }
 
-/// Region, zone and subzone, from the metadata.
+/// Reads an instance's region, zone and subzone from its metadata.
 pub fn locality(instance: &Instance) -> Locality {
     let value = |key| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
     let value = |key| value(key).unwrap_or_default();

@@ -157,7 +157,7 @@ impl Handler for Xds {
             let Call { message, mut inbox, metadata, peer, client, .. } = call;
             let _open = StreamGuard::new(&xds);
             let result = async {
-                // The metadata contains only credentials.
+                // The metadata holds only credentials, so empty metadata means an anonymous client.
                 let access = match xds.anonymous.namespaces(peer).filter(|_| metadata.is_empty()) {
                     Some(listed) => {
                         StreamAccess::anonymous(&xds.authenticator, peer, listed).await?
@@ -274,7 +274,8 @@ impl Session {
         }
     }
 
-    /// `inbox` is `None` when the client has ended its side.
+    /// Waits for the next request, change or timer. `inbox` is `None` after the client has
+    /// half-closed.
     async fn next_event(&self, inbox: &mut Option<&mut Inbox>) -> Event {
         let request = async {
             match inbox {
@@ -292,7 +293,7 @@ impl Session {
             }
             Event::Recheck
         };
-        // First, so that a busy stream cannot postpone its revocation.
+        // Polled first, so that a busy stream cannot postpone its revocation.
         let revocation = async {
             self.access.identities_changed().await;
             Event::Recheck

@@ -6,10 +6,12 @@ use std::time::Duration;
 /// RESOURCE_EXHAUSTED.
 pub const SERVICES_PER_CORE_MAX: usize = nacre_node::reactor::limits::PROXIED_SERVICES_MAX;
 
-/// Maximum resources that one stream watches, across all types. Above: RESOURCE_EXHAUSTED.
+/// Maximum resources that one stream watches, across all types. A stream that exceeds it ends with
+/// RESOURCE_EXHAUSTED.
 pub const RESOURCES_PER_STREAM_MAX: usize = 65_536;
 
-/// Maximum resource types per stream; istiod requests about forty. Above: RESOURCE_EXHAUSTED.
+/// Maximum resource types per stream; istiod requests about forty. A stream that exceeds it ends
+/// with RESOURCE_EXHAUSTED.
 pub const TYPES_PER_STREAM_MAX: usize = 128;
 
 /// Bytes of resources after which a response is split, if the protocol allows that. Many gRPC
@@ -19,17 +21,18 @@ pub const RESPONSE_BYTES: usize = 1 << 20;
 /// Listing all services may take at most 1/N of the time, where N is this value.
 pub const SCAN_TIME_DIVISOR: u32 = 50;
 
-/// Changes of the service list that are retained. A stream that missed more rereads the whole list.
+/// Number of service list changes that are retained. A stream that missed more rereads the whole
+/// list.
 pub const CHANGES_KEPT: usize = 4_096;
 
-/// Delay before retrying a call that the shard had no capacity for.
+/// Delay before retrying a call that an overloaded shard rejected.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How often authenticated streams check whether their permissions have changed.
 pub const PERMISSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long the clusters for a reconnecting state-of-the-world proxy wait for its request for
-/// endpoints, which has the names of the clusters that it uses.
+/// Maximum time that clusters are withheld from a reconnecting state-of-the-world proxy while
+/// waiting for its endpoints request, which reveals the cluster names that it uses.
 pub const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
 /// How often configs are scanned for route rules.

@@ -13,7 +13,7 @@ use std::task::Poll;
 
 pub struct ListChanges {
     shard_client: ShardClient,
-    /// Indexed by core.
+    /// One cursor per core.
     cursors: Vec<Cursor>,
 }
 

@@ -15,10 +15,10 @@ const DEFAULT_GROUP_LABEL: &str = "DEFAULT-GROUP";
 /// The suffix of route configuration names.
 const ROUTES_SUFFIX: &str = "_route_config";
 
-/// A group that is really named `DEFAULT-GROUP`.
+/// The escaped form of a group that is literally named `DEFAULT-GROUP`.
 const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
 
-/// A dot in a group or namespace: dots separate the parts.
+/// The escaped form of a dot in a group or namespace, because dots separate the parts of a name.
 const DOT: &str = "%2E";
 
 /// Literal text that looks like an escape sequence, and its escaped form. The first entry must be
@@ -46,7 +46,7 @@ impl ResourceNames {
         Self { domain: format!(".{suffix}").into() }
     }
 
-    /// `service.group.namespace.nacos`
+    /// Returns the host name of a service: `service.group.namespace.nacos`.
     pub fn host(&self, key: &ServiceKey) -> String {
         let group = match key.group() {
             DEFAULT_GROUP => DEFAULT_GROUP_LABEL.to_owned(),
@@ -114,7 +114,8 @@ fn unescape(part: &str) -> String {
     ESCAPED.iter().rev().fold(part.replace(DOT, "."), unescape)
 }
 
-/// gRPC targets may have a port, as in `xds:///orders:8080`. Dubbo's names have more colons.
+/// Strips the port from a gRPC target such as `xds:///orders:8080`. Dubbo's names, which have more
+/// colons, stay unchanged.
 fn without_port(name: &str) -> &str {
     let Some((host, port)) = name.rsplit_once(':') else { return name };
     let is_qualified = host.matches('.').count() >= 2;
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn names_match_nacos() {
+    fn resource_names_use_the_nacos_format() {
         let (names, key) = (
             ResourceNames::new("nacos"),
             ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap(),

@@ -68,7 +68,7 @@ impl Resource {
     }
 }
 
-/// A protobuf varint.
+/// Appends `length` as a protobuf varint.
 fn write_length(out: &mut Vec<u8>, mut length: usize) {
     while length >= 0x80 {
         out.push(length as u8 | 0x80);

@@ -21,8 +21,8 @@ use std::sync::{Arc, LazyLock};
 /// The tag of configs with route rules; case and hyphens are ignored.
 const TAG: &str = "virtualservice";
 
-/// The last valid rules of each config on any core. A core reads configs only while it serves
-/// routes, so it may never have seen the version before an invalid one.
+/// The last valid rules of each config, shared by all cores. A core reads configs only while it
+/// serves routes, so it may have missed the valid version before an invalid one.
 static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<RouteRules>>>> =
     LazyLock::new(ArcSwap::default);
 
@@ -37,7 +37,7 @@ pub struct RuleCache {
 
 #[derive(Default)]
 struct Inner {
-    /// The tables at the last scan. Only those that were replaced are read again.
+    /// The config table slots at the last scan. Only replaced slots are read again.
     seen: Vec<Arc<Slot>>,
     configs: Configs,
     by_service: HashMap<ServiceKey, Arc<RouteRules>, ahash::RandomState>,

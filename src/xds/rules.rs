@@ -11,7 +11,7 @@ use serde::de::IgnoredAny;
 use serde_saphyr::Options;
 use std::collections::BTreeMap;
 
-/// Bytes of one config with rules; a longer one is invalid.
+/// Maximum size of a config with rules. A longer one is invalid.
 const RULES_BYTES_MAX: usize = 256 * 1024;
 
 /// Limits on the number of YAML nodes and on their depth.
@@ -44,7 +44,7 @@ struct Spec {
 struct Rule {
     #[serde(default, rename = "name")]
     _name: Option<IgnoredAny>,
-    /// At least one must match; if there are none, every request matches.
+    /// The rule applies if any condition matches. An empty list matches every request.
     #[serde(default, rename = "match")]
     conditions: Vec<Condition>,
     #[serde(default)]
@@ -166,7 +166,7 @@ impl Rule {
                     regex::validate(pattern).map_err(invalid)?;
                 }
             }
-            // Envoy rejects these.
+            // Envoy rejects an empty header name or prefix.
             for (name, text) in &condition.headers {
                 if name.is_empty()
                     || matches!(text, StringMatch::Prefix(prefix) if prefix.is_empty())
@@ -275,7 +275,7 @@ impl Condition {
 }
 
 impl StringMatch {
-    /// Exact value, prefix and regular expression; exactly one is set.
+    /// Returns (exact value, prefix, regular expression), of which exactly one is set.
     fn clone_parts(&self) -> (Option<String>, Option<String>, Option<String>) {
         match self {
             StringMatch::Exact(text) => (Some(text.clone()), None, None),

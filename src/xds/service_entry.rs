@@ -30,12 +30,12 @@ pub struct EntryParams {
     pub host: String,
     pub port: u16,
     pub protocol: AppProtocol,
-    /// When the service was first seen, Unix ms.
+    /// Time at which the service was first seen, in Unix milliseconds.
     pub first_seen_ms: u64,
 }
 
-/// Istio rejects entries whose host is not a valid DNS name, so other characters become `-`. `None`
-/// if a label is empty or the name is too long.
+/// Converts `name` to a valid DNS name, as Istio requires, by replacing invalid characters with
+/// `-`. Returns `None` if a label is empty or the name is too long.
 pub fn host(name: &str) -> Option<String> {
     let name = name.replace("%2E", ".").replace("%2D", "-");
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
@@ -118,7 +118,8 @@ fn locality(instance: &Instance) -> String {
     present.collect::<Vec<_>>().join("/")
 }
 
-/// The cluster, and the metadata entries that are valid Kubernetes labels, with keys in lower case.
+/// Builds an instance's labels: its cluster name, and the metadata entries that are valid
+/// Kubernetes labels, with keys in lower case.
 fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
@@ -129,7 +130,7 @@ fn labels(instance: &Instance) -> BTreeMap<String, String> {
     labels
 }
 
-/// `prefix/name` or `name`.
+/// Returns true for a valid Kubernetes label key: `prefix/name` or `name`.
 fn is_label_key(key: &str) -> bool {
     let (prefix, name) = match key.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),

@@ -26,13 +26,13 @@ pub struct ServiceCatalog {
     task: RefCell<Option<Task<()>>>,
 }
 
-/// The names, and their latest changes.
+/// The names of all services, and a log of recent changes.
 #[derive(Debug, Default)]
 pub struct ServiceList {
     /// False until the first scan has completed.
     pub is_loaded: bool,
     pub names: BTreeSet<ServiceKey>,
-    /// Each with `true` if the service was added, `false` if it was removed.
+    /// Recent changes, oldest first: `true` if the service was added, `false` if it was removed.
     changes: VecDeque<(ServiceKey, bool)>,
     /// Number of the latest change.
     latest: u64,
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_gets_the_changes_it_has_not_seen() {
+    fn since_returns_unseen_changes_while_they_are_retained() {
         let mut list = ServiceList::default();
         assert!(list.update(BTreeSet::new()), "that there are none is news at first");
         assert!(!list.update(BTreeSet::new()));

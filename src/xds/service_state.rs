@@ -36,7 +36,7 @@ impl AppProtocol {
         }
     }
 
-    /// As Istio names it.
+    /// The protocol's name in Istio.
     pub fn name(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -49,18 +49,19 @@ impl AppProtocol {
 pub struct ServiceState {
     key: ServiceKey,
     view: Arc<View>,
-    /// The port in its cluster name. 0 if it never had an instance.
+    /// The port in the cluster name, or 0 if the service has never had an instance.
     pub port: u16,
-    /// It has no instance that can receive traffic.
+    /// True if no instance can receive traffic.
     pub is_empty: bool,
     protocol: AppProtocol,
-    /// The name of its cluster for proxies.
+    /// The cluster name that proxies use for this service.
     pub cluster_name: Rc<str>,
     cluster: UnnamedResource,
     endpoints: UnnamedResource,
-    /// Holds `None` if it would equal `endpoints`.
+    /// The endpoints grouped by weight, computed on demand. Holds `None` if they would equal
+    /// `endpoints`.
     endpoints_by_weight: OnceCell<Option<UnnamedResource>>,
-    /// The `ServiceEntry` with the plain host, and with the unique one.
+    /// The `ServiceEntry` with the plain host (index 0) and with the unique host (index 1).
     entries: [OnceCell<Option<service_entry::Entry>>; 2],
 }
 
@@ -125,8 +126,8 @@ impl ServiceState {
         other.as_ref().unwrap_or(&self.endpoints).named(name)
     }
 
-    /// `None` if the service has no port yet, or its name cannot be a host name. `since` is when it
-    /// was first seen, Unix ms.
+    /// Returns the `ServiceEntry`, or `None` if the service has no port yet or its name cannot be a
+    /// host name. `since` is the time at which the service was first seen, in Unix milliseconds.
     pub fn entry(
         &self,
         names: &ResourceNames,

@@ -30,12 +30,12 @@ pub struct WatchedService {
     text: Rc<str>,
     /// `None` until the owner core has responded.
     state: RefCell<Option<Rc<ServiceState>>>,
-    /// Its name is not a valid service name.
+    /// Set if the shard rejected the service name as invalid.
     is_invalid: Cell<bool>,
     /// The revision of the first state, which is also a timestamp (Unix ms).
     first_seen_ms: Cell<u64>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
-    /// Dropping it cancels the watch task.
+    /// The watch task, which is cancelled on drop.
     task: RefCell<Option<Task<()>>>,
     cache: Weak<ServiceCache>,
 }
@@ -107,7 +107,6 @@ impl WatchedService {
         self.is_invalid.get()
     }
 
-    /// When it was first seen, Unix ms.
     pub fn first_seen_ms(&self) -> u64 {
         self.first_seen_ms.get()
     }
@@ -124,7 +123,7 @@ impl WatchedService {
     pub fn subscribe(&self, signal: &Rc<ChangeSignal>) {
         let mut streams = self.streams.borrow_mut();
         if streams.len() == streams.capacity() {
-            // Streams that have ended do not unsubscribe.
+            // Remove ended streams here, because they do not unsubscribe.
             streams.retain(|signal| signal.strong_count() > 0);
         }
         streams.push(Rc::downgrade(signal));

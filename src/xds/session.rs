@@ -42,7 +42,8 @@ pub struct Session {
     /// An update is being withheld, because this node has just started.
     pub is_withholding: Cell<bool>,
     pub cluster_names: ClusterNames,
-    /// Until when a reconnecting proxy may still name its clusters. See [`RECONNECT_GRACE`].
+    /// End of the period in which a reconnecting proxy may still report its cluster names. See
+    /// [`RECONNECT_GRACE`].
     pub grace_end: Option<Instant>,
     responses: u64,
 }
@@ -55,7 +56,7 @@ type EntryRef = (usize, Rc<str>);
 #[derive(Default)]
 struct Uses {
     live: usize,
-    /// May include removed entries.
+    /// The entries that use the service. May include removed ones, which are pruned lazily.
     entries: Vec<EntryRef>,
 }
 
@@ -68,7 +69,7 @@ impl Uses {
         self.entries.push(entry);
     }
 
-    /// Call after an entry was removed. Returns whether any is left.
+    /// Records that an entry was removed. Returns whether any entries are left.
     fn remove(&mut self, watches: &[Watch]) -> bool {
         self.live -= 1;
         if self.entries.len() > 2 * self.live + 2 {
@@ -80,7 +81,7 @@ impl Uses {
 
 /// The result of resolving an entry to a resource.
 enum Lookup {
-    /// Not known yet, or withheld: the client keeps what it has.
+    /// The resource is not known yet or is withheld. The client keeps its current version.
     Unknown,
     Absent,
     Present(Rc<Resource>),
@@ -241,8 +242,8 @@ impl Session {
         }
     }
 
-    /// How much longer a response that would remove resources from a reconnecting client is
-    /// withheld.
+    /// Remaining time to withhold a response that would remove resources from a reconnecting
+    /// client.
     pub fn withholding_left(&self) -> Duration {
         let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
         self.xds.redo.remaining().max(grace.unwrap_or_default())
@@ -391,7 +392,7 @@ impl Session {
         sent.next().map_or_else(|| self.xds.names.cluster(key, 0), |sent| (*sent.name).to_owned())
     }
 
-    /// The next response to send. It includes all changes since the previous one.
+    /// Builds the next response, if any. It includes all changes since the previous one.
     pub fn next_response(&mut self) -> Option<EncodedMessage> {
         for kind in Kind::ALL {
             for at in 0..self.watches.len() {
@@ -419,7 +420,7 @@ impl Session {
         None
     }
 
-    /// A response with all resources of a type, if any of them has changed.
+    /// Builds a response with all resources of a type, if any of them has changed.
     fn full_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
         if watch.must_respond && !self.is_settled(watch) {
             // The first response must not remove resources that the client already has.
@@ -465,7 +466,7 @@ impl Session {
         Some(self.encode(watch, resources, Vec::new()))
     }
 
-    /// A response with the changed resources of a type, up to the size limit.
+    /// Builds a response with the changed resources of a type, up to the size limit.
     fn partial_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
         let must_settle = watch.must_respond || !watch.initial_versions.is_empty();
         let is_settled = !must_settle || self.is_settled(watch);

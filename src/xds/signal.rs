@@ -7,20 +7,20 @@ use std::task::{Context, Poll, Waker};
 
 #[derive(Debug, Default)]
 pub struct ChangeSignal {
-    /// Ids of services.
+    /// IDs of the services that have changed.
     services: RefCell<BTreeSet<u64>>,
     names: Cell<bool>,
     rules: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
-/// What has changed since the last poll.
+/// The changes since the last poll.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     pub services: BTreeSet<u64>,
-    /// The list of services.
+    /// True if the list of services has changed.
     pub names: bool,
-    /// Route rules.
+    /// True if the route rules have changed.
     pub rules: bool,
 }
 

@@ -79,13 +79,13 @@ impl Kind {
 
 /// A resource that a client subscribes to. There may be thousands for each client.
 pub struct Entry {
-    /// `None` if the name does not refer to a service.
+    /// The service that the resource name refers to, if any.
     pub service: Option<Rc<WatchedService>>,
     /// The resource that was last sent to the client.
     pub sent: Option<Rc<Resource>>,
-    /// It was added by a wildcard subscription.
+    /// True if a wildcard subscription added this entry.
     pub is_wildcard: bool,
-    /// To be sent even if the client has it, or to be reported as missing.
+    /// True if the resource must be sent even if the client has it, or else be reported as missing.
     pub must_send: bool,
 }
 
@@ -101,10 +101,11 @@ pub struct Watch {
     pub url: String,
     pub kind: Kind,
     pub is_wildcard: bool,
-    /// A request has had names, or `*`. From then on, an empty list no longer means all.
+    /// True once a request has listed names or `*`. From then on, an empty list is no longer a
+    /// wildcard.
     pub has_named: bool,
-    /// Keyed by the requested name, or by the service key for a wildcard. Sorted, so that streams
-    /// with the same resources send identical responses.
+    /// The subscribed resources, keyed by the requested name, or by the service key for a wildcard.
+    /// Sorted, so that streams with the same resources send identical responses.
     pub entries: BTreeMap<Rc<str>, Entry>,
     /// The destination services of each entry's route rules.
     pub destinations: HashMap<Rc<str>, Vec<Rc<WatchedService>>, ahash::RandomState>,
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn sum_tracks_the_sent_resources() {
+    fn version_sum_reflects_the_sent_resources() {
         let mut watch = Watch::default();
         let resource =
             |text: &'static str| Rc::new(Resource::new("a".into(), text.as_bytes().into()));

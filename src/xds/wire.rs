@@ -19,7 +19,8 @@ use nacre_transport::grpc::Status;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-/// Capacity for the fields of a response other than its resources, unless it lists removed ones.
+/// Initial buffer capacity for a response's fields other than its resources. Enough unless it lists
+/// removed resources.
 const HEAD_BYTES: usize = 160;
 
 /// The wildcard name: subscribes to all resources of a type, in addition to named ones.
@@ -84,8 +85,8 @@ impl Session {
         }
     }
 
-    /// `request` has its resource names stripped: they are in `message`, and `digest` is their
-    /// digest.
+    /// Handles a state-of-the-world request. The resource names are stripped from `request`; they
+    /// are in `message`, and `digest` is their digest.
     fn on_sotw_request(
         &mut self,
         request: DiscoveryRequest,
@@ -140,8 +141,8 @@ impl Session {
         Ok(())
     }
 
-    /// A reconnecting state-of-the-world proxy names its clusters only in its request for
-    /// endpoints. That counts as long as its request for clusters has no response.
+    /// Adopts the cluster names of a reconnecting state-of-the-world proxy, which reveals them only
+    /// in its endpoints request. Applies only while its clusters request has not been answered.
     fn adopt_cluster_names(&mut self, names: &HashSet<&str>) {
         self.grace_end = None;
         let is_resumed =
