@@ -186,7 +186,8 @@ fn second_process_cannot_share_directory_or_address() {
     assert_fails(&output.expect("it runs"), 6, "another process listens on this port");
     let (status, _) = server.stop("INT");
     assert_eq!(status.code(), Some(0));
-    // Directory and address are free again at once, although old connections are in TIME_WAIT.
+    // The directory and the address are reusable immediately, although old connections are in
+    // TIME_WAIT.
     let (status, _) = sandbox.serve(&[]).stop("TERM");
     assert_eq!(status.code(), Some(0));
 }
@@ -201,7 +202,7 @@ fn killed_server_leaves_no_stale_lock() {
 }
 
 #[test]
-fn existing_file_is_read_and_unknown_keys_are_logged_once() {
+fn properties_file_is_read_and_unknown_keys_are_logged_once() {
     let sandbox = Sandbox::new(5);
     std::fs::create_dir_all(sandbox.directory.join("data/conf")).expect("a directory");
     let file = sandbox.directory.join("data/conf/application.properties");

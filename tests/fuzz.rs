@@ -1,4 +1,5 @@
-//! Fuzzes the parsers of the server that have no target beside their code: no input may panic.
+//! Fuzzes the server's parsers that have no fuzz target next to their code. No input may cause a
+//! panic.
 
 use bytes::Bytes;
 use nacre_mutator::fuzz;
@@ -108,7 +109,8 @@ fn commands() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Admits and applies a command, then loads its records, also with the command as their value.
+/// Admits and applies a command, then loads the resulting records, both intact and with the command
+/// spliced into their values.
 #[test]
 fn fuzz_commands_and_records() {
     thread_local! {

@@ -1,5 +1,5 @@
 //! Tests of the HTTP/2 and gRPC state machines: scripted peers, replays of real clients, floods,
-//! the `h2` crate and gRPC's interop clients as independent ones, and fuzzing.
+//! independent clients (the `h2` crate and gRPC's interop clients), and fuzzing.
 
 mod abuse;
 mod calls;

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// Exit code of `prepare` when something is not installed.
+/// Exit code of the `prepare` script if a required tool is not installed.
 const EXIT_MISSING_TOOL: i32 = 3;
 
 fn repository(path: &str) -> PathBuf {
@@ -46,11 +46,11 @@ fn can_run(programs: &[&str]) -> bool {
 
 /// Runs a script of `tuning/packages` with the binary under test; returns the path it prints.
 fn package(script: &str, dir: &Directory) -> PathBuf {
-    // A debug build is mostly symbols.
+    // Strip the binary, because a debug build consists mostly of symbols.
     let binary = dir.path().join("nacre");
     run(Command::new("strip").arg("-o").arg(&binary).arg(nacre_testkit::server::binary()));
     let mut command = Command::new(repository("tuning/packages").join(script));
-    // No static archives, which would be compiled, and no slow compression.
+    // Save time: skip the static archives, which need a compilation, and disable compression.
     command.env("STATIC", "").env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
     let printed = run(command.arg(dir.path().join("out")).env("NACRE_BIN", &binary));
     PathBuf::from(printed.lines().last().expect("its path"))
@@ -98,7 +98,7 @@ fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
 }
 
 #[test]
-fn the_image_runs_with_the_variables_of_nacos() {
+fn image_accepts_nacos_environment_variables() {
     if !can_run(&["skopeo", "unshare", "ip", "python3"]) {
         return;
     }
@@ -113,7 +113,7 @@ fn the_image_runs_with_the_variables_of_nacos() {
     run_in_netns(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
 }
 
-/// The directory with helm and the validator.
+/// Returns the directory with helm and the manifest validator, or `None` if the test is skipped.
 fn tools() -> Option<PathBuf> {
     let output = Command::new(repository("tests/packages/prepare")).output().expect("it runs");
     let printed = text(&output.stdout);
@@ -134,7 +134,7 @@ fn render_chart(tools: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn the_agents_pod_is_valid() {
+fn agent_pod_manifest_is_valid() {
     let Some(tools) = tools() else { return };
     let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
     run(validate.args(["--strict", "-k", "1.25"]).arg(repository("tuning/agent/pod.yaml")));
@@ -240,7 +240,7 @@ fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
 }
 
 #[test]
-fn the_notices_evaluate_licence_expressions() {
+fn notices_script_evaluates_licence_expressions() {
     let script = repository("tuning/packages/notices.py");
     run(Command::new("python3").args(["-B", "-m", "doctest"]).arg(script));
 }
@@ -267,7 +267,7 @@ fn completions_work_and_man_pages_are_generated() {
     let script = run(Command::new(nacre_testkit::server::binary()).args(["completions", "bash"]));
     let completion =
         "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
-    // The script is longer than an argument may be.
+    // Use a file, because the script exceeds the maximum length of an argument.
     let file = dir.path().join("complete.bash");
     fs::write(&file, format!("{script}\n{completion}")).expect("the script");
     let completed = run(Command::new("bash").arg(&file));

@@ -156,7 +156,8 @@ judged! {
         service_rejects_mixed_instance_kinds;
 }
 
-// HTTP clients: heartbeats keep their instances, and changes reach them by datagram or polling.
+// HTTP clients: heartbeats keep their instances alive, and they receive changes by UDP push or
+// polling.
 judged! {
     properties_http:
     java_1_4_8 is "java-1.4.8":

@@ -1,7 +1,6 @@
-//! Public tools against the real server's gRPC port, as independent checks. Versions are pinned in
-//! tests/tools; see README.md beside this file.
+//! Runs third-party tools against the real server as independent checks. Versions are pinned in
+//! tests/tools; see the README.md there.
 
-// Tests may wait and read the time; code on a core may not.
 mod ai;
 mod alerts;
 mod console;
@@ -28,10 +27,10 @@ use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::Value;
 
-/// Requests in one load run: it takes seconds even with a slow server, and every response is
+/// Requests per load run: few enough to take only seconds on a slow server. Every response is
 /// checked.
 const REQUESTS: u64 = 5_000;
-/// The cases of h2spec 2.2.1 with `--strict`; without it one case less is run.
+/// Number of test cases in h2spec 2.2.1 with `--strict` (one fewer without).
 const H2SPEC_CASES: u64 = 146;
 
 fn proto() -> &'static str {
@@ -53,7 +52,7 @@ fn payload(kind: &str, body: &str) -> Vec<u8> {
     bytes
 }
 
-/// The last line of h2spec: `N tests, N passed, N skipped, N failed`.
+/// Parses h2spec's summary line: `N tests, N passed, N skipped, N failed`.
 fn h2spec_counts(output: &str) -> Option<(u64, u64, u64, u64)> {
     let line = output.lines().rev().find(|line| line.contains(" tests, "))?;
     let mut numbers = line.split(|c: char| !c.is_ascii_digit()).filter_map(|n| n.parse().ok());
@@ -126,7 +125,7 @@ fn h2load_succeeds(arguments: &[&str]) {
 }
 
 #[test]
-fn h2load_loads_health_and_calls() {
+fn h2load_health_and_grpc_requests_all_succeed() {
     if !has_tool("h2load") {
         return;
     }
@@ -148,7 +147,8 @@ fn h2load_loads_health_and_calls() {
     h2load_succeeds(&[&load[..], &grpc].concat());
 }
 
-/// One call in protobuf's text format, the only one that can write an `Any` without a type.
+/// Makes one call with grpcurl in protobuf's text format, the only format that can express an `Any`
+/// without a type URL.
 fn grpcurl(server: &Server, method: &str, request: &str) -> (bool, String) {
     let address = server.grpc_address().to_string();
     let proto = proto();
@@ -159,7 +159,7 @@ fn grpcurl(server: &Server, method: &str, request: &str) -> (bool, String) {
 }
 
 #[test]
-fn grpcurl_calls_with_the_schema() {
+fn grpcurl_calls_succeed_with_the_proto_file() {
     if !has_tool("grpcurl") {
         return;
     }
@@ -240,7 +240,7 @@ fn health_watcher_is_notified_of_shutdown() {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn ghz_measures_calls() {
+fn ghz_load_run_has_no_errors() {
     if !has_tool("ghz") {
         return;
     }
@@ -270,7 +270,8 @@ fn openapi_document_is_valid_and_its_generated_client_works() {
     let directory = Directory::new("openapi");
     let file = directory.path().join("openapi.json");
     fs::write(&file, document).expect("write the document");
-    // Persistent: no heartbeats are sent while the client is generated, which may take a minute.
+    // Register a persistent instance, because no heartbeats are sent while the client is generated,
+    // which may take a minute.
     let instance = "serviceName=generated&ip=10.0.0.1&port=8080&ephemeral=false";
     send_ok(port, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
     let base = format!("http://127.0.0.1:{port}/nacos");

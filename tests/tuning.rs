@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 /// The nice value of background threads.
 const BACKGROUND_NICE: &str = "10";
 
-/// The maximum number of exports until a thread with that nice value must appear.
+/// Maximum number of config exports to run until a thread with `BACKGROUND_NICE` appears.
 const EXPORTS: usize = 100;
 
 /// System calls that container engines block by default and `seccomp/nacre.json` allows.
@@ -43,7 +43,7 @@ struct ConfinedServer {
     child: Child,
     host: String,
     data: PathBuf,
-    /// Its log up to the "nacre serves" line.
+    /// The server's log up to the "nacre serves" line.
     log: String,
 }
 

@@ -104,7 +104,7 @@ fn corrupt_byte_is_reported_with_its_file() {
     for name in ["log.wal", "state.redb"] {
         let path = data.0.join(DIR).join(name);
         let original = fs::read(&path).unwrap();
-        // The middle of the 78th command, in both files.
+        // Flip a bit in the 78th command, which both files contain.
         let run = [77_u8; 500];
         let at = original.windows(run.len()).position(|window| window == run).unwrap();
         let mut flipped = original.clone();

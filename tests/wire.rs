@@ -1,5 +1,5 @@
-//! Tests of the real server over its protocols: each module is a property, each test one line of a
-//! checklist. See `wire/README.md`.
+//! Tests of the real server over its network protocols, with one module per topic. See
+//! `wire/README.md`.
 
 mod abuse;
 mod address_server;

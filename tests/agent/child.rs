@@ -1,4 +1,4 @@
-//! The child process.
+//! Tests of the agent's child process.
 
 use crate::agent::support::{
     assert_contains, children, delete, is_root, listed_ports, publish, start, wait_listed,
@@ -15,14 +15,15 @@ use std::os::unix::fs::symlink;
 const IDLE: &str = "while :; do sleep 0.1; done";
 
 #[test]
-fn documented_command_line_works() {
+fn documented_command_line_starts_child_once_its_config_exists() {
     if !has_programs(&["python3"]) {
         return;
     }
     let ((server, mut home), port) = (start(), free_port());
     home.environment.retain(|(name, _)| *name != "NACRE_SERVER");
     home.write("app.py", APPLICATION);
-    // A link, because a file that this process has just written may be busy for exec.
+    // Use a symlink, because executing a file that this process has just written can fail with
+    // ETXTBSY.
     symlink("/bin/sh", home.path("orders")).unwrap();
     let agent = home.start(&format!(
         "--server {} --service orders --port {port} --check http://127.0.0.1:{port}/health \
@@ -37,7 +38,7 @@ fn documented_command_line_works() {
 }
 
 #[test]
-fn the_childs_exit_ends_the_agent_and_the_registration() {
+fn child_exit_deregisters_instance_and_stops_agent() {
     let (server, home) = start();
     let line = "--service orders --port 1 --check none --timeout 30s --";
     let mut agent = home.start(&format!("{line} sh -c 'trap \"exit 7\" USR1; touch up; {IDLE}'"));
@@ -103,7 +104,7 @@ fn a_changed_environment_restarts_the_child() {
 }
 
 #[test]
-fn the_environment_is_read_in_the_format_of_its_config() {
+fn env_config_is_parsed_according_to_its_format() {
     let (server, home) = start();
     let publish_as = |data_id: &str, kind: &str, content: &str| {
         let form = [("dataId", data_id), ("group", "g"), ("type", kind), ("content", content)];
@@ -151,7 +152,7 @@ fn the_environment_is_read_in_the_format_of_its_config() {
 }
 
 #[test]
-fn the_change_signal_waits_for_the_childs_handler() {
+fn change_signal_is_delayed_until_child_installs_a_handler() {
     if !has_programs(&["python3"]) {
         return;
     }
@@ -171,7 +172,7 @@ while True: time.sleep(0.02)";
 }
 
 #[test]
-fn a_stalled_log_reader_delays_nothing() {
+fn stalled_log_reader_does_not_block_file_updates() {
     let (server, mut home) = start();
     // Standard error is a pipe that nobody reads, and the child fills it.
     home.wrapper = vec!["sh", "-c", r#"mkfifo log && exec "$0" "$@" 2<>log"#];

@@ -19,7 +19,8 @@ use std::time::Duration;
 pub const PASSWORD: &str = "correct-horse-battery";
 pub const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
-/// Runs another command of `nacre` with a file as its input.
+/// Runs a `nacre` subcommand with the file `input` as standard input. Returns its output if it
+/// succeeds.
 fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
     let mut command = Command::new(binary());
     command.args(arguments).env_clear().envs(home.environment.clone()).stderr(Stdio::inherit());
@@ -27,7 +28,7 @@ fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
     output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
 }
 
-/// Returns a test directory whose commands log in as the new administrator.
+/// Creates the admin user, and returns a test directory whose commands log in as that user.
 pub fn create_admin(server: &Server) -> Home {
     let mut home = Home::new(&server.address());
     home.write("password", PASSWORD);
@@ -157,7 +158,7 @@ fn an_oversized_message_is_rejected() {
     assert!(agent.limit_hits("message_bytes") > 0);
 }
 
-/// Forwards connections to `target`, and its responses at 100 kB/s.
+/// Proxies connections to `target` and limits its responses to 100 kB/s.
 fn throttle(listener: TcpListener, target: SocketAddr) {
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {

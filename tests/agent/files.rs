@@ -12,7 +12,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::PathBuf;
 use std::time::Instant;
 
-/// Runs until the test removes the file `hold`, or its directory.
+/// A shell command that blocks until the test removes the file `hold` or its directory.
 const HANG: &str = "touch began; while [ -e hold ]; do sleep 0.1; done";
 
 fn names(home: &nacre_testkit::agent::Home) -> Vec<String> {
@@ -41,7 +41,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
         until("a write begins", || names(&home).len() > 1 || home.read("a") == content(round));
         agent.kill();
     }
-    // Killed while a complete candidate exists.
+    // Kill the agent while it is validating a complete candidate file.
     home.write("hold", "");
     publish(&server, "a", &content(9));
     let mut agent = home.start(&format!("{line} --validate '{HANG}'"));
@@ -85,11 +85,12 @@ fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
 }
 
 #[test]
-fn a_replaced_file_keeps_its_acl_and_inherits_none() {
+fn replaced_file_keeps_its_acl_and_does_not_inherit_default_acl() {
     const ACCESS: &str = "system.posix_acl_access";
     let (server, home) = start();
     publish(&server, "a", "new");
-    // Version 2, then tag, permissions and ID: u::rw-,u:4001:r--,g::---,m::r--,o::---
+    // The ACL in xattr format: version 2, then tag, permissions and ID for each of
+    // u::rw-,u:4001:r--,g::---,m::r--,o::---
     let entries = [(1_u16, 6_u16, !0_u32), (2, 4, 4001), (4, 0, !0), (16, 4, !0), (32, 0, !0)];
     let mut acl = 2_u32.to_le_bytes().to_vec();
     for (tag, permissions, id) in entries {
@@ -112,7 +113,7 @@ fn a_replaced_file_keeps_its_acl_and_inherits_none() {
 }
 
 #[test]
-fn a_full_disk_keeps_the_file_until_there_is_space() {
+fn old_file_is_kept_on_full_disk_and_updated_once_space_is_freed() {
     if !is_root() {
         return;
     }
@@ -199,7 +200,7 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
     agent.kill();
     home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!(home.read("seen"), "2");
-    // Equal content: nothing happens.
+    // The content is unchanged, so neither validation nor reload runs.
     home.start("--file a=a --once --validate false --reload false").assert_exit(0);
 }
 
@@ -280,7 +281,7 @@ fn template_errors_and_limits_are_reported() {
 }
 
 #[test]
-fn an_empty_output_and_an_invalid_address_do_not_reach_a_file() {
+fn empty_output_and_invalid_addresses_are_not_written() {
     let (server, home) = start();
     instance(&server, "POST", "127.0.0.1", 0);
     instance(&server, "POST", "127.0.0.1", 1);

@@ -1,4 +1,4 @@
-//! DNS, HTTP and the disk cache.
+//! Tests of the agent's local DNS and HTTP servers and its disk cache.
 
 use crate::agent::support::{assert_contains, hosts, instance, publish, start};
 use nacre_testkit::agent::Home;
@@ -23,7 +23,7 @@ fn dig(port: u16, query: &str) -> String {
 }
 
 #[test]
-fn a_restart_without_a_server_serves_the_cache_and_catches_up() {
+fn restarted_agent_serves_cache_until_the_server_is_back() {
     if !has_programs(&["dig"]) {
         return;
     }
@@ -68,7 +68,7 @@ fn a_restart_without_a_server_serves_the_cache_and_catches_up() {
 fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
     const FIXTURE: &str = include_str!("../../src/agent/cache-1.fixture");
     let (port, http) = (free_port(), free_port());
-    // One server in common with the cache suffices.
+    // The cache is valid if it shares at least one server with the agent's server list.
     let home = Home::new(&format!("127.0.0.1:{},127.0.0.1:{port}", free_port()));
     let relocate = |fixture: &str| {
         let body = fixture.split_once('\n').unwrap().1.replace(":8848", &format!(":{port}"));

@@ -19,13 +19,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
 use std::time::Duration;
 
-/// Runs until the file `done` exists. The check of `$0` ends it after a failed test.
+/// A script that runs until the file `done` exists. It also exits when `$0` is gone, so it does not
+/// outlive a failed test.
 const HOLD: &str = r#"
 echo $NACRE_LOCK_NAME $NACRE_LOCK_TOKEN >> grants
 while [ ! -e done ] && [ -e $0 ]; do sleep 0.05; done
 "#;
 
-/// Ignores SIGTERM, as does its orphaned descendant in another session. Both record it.
+/// A script that records and ignores SIGTERM, as does its orphaned descendant in another session.
 const STUBBORN: &str = r#"
 trap 'echo term >> signals' TERM
 [ "$1" ] || (setsid sh $0 daemon &)
@@ -33,7 +34,8 @@ echo $$ >> pids
 while [ -e $0 ]; do sleep 0.05; done
 "#;
 
-/// Runs a command on a terminal, and types a line and Ctrl-C when it prompts.
+/// A Python script that runs a command on a pseudo-terminal, and types a line and Ctrl-C at its
+/// prompts.
 const TERMINAL: &str = r#"
 import os, pty, sys
 pid, terminal = pty.fork()
@@ -47,7 +49,8 @@ for prompt, keys in [(b'name?', b'alice\n'), (b'hello alice', b'\x03')]:
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 "#;
 
-/// Commands get a session of their own, because the test may have a terminal or ignore signals.
+/// Writes the test scripts, and makes commands run in their own session, because the test process
+/// may have a terminal or ignore signals.
 fn prepare(mut home: Home) -> Home {
     home.wrapper = vec!["setsid", "env", "--default-signal"];
     home.write("hold", HOLD);
@@ -206,7 +209,7 @@ fn the_command_can_use_the_terminal() {
 }
 
 #[test]
-fn leftover_descendants_end_before_the_release() {
+fn leftover_descendants_are_killed_before_lock_release() {
     let (server, home) = start();
     home.write("leave", "sh stubborn daemon & until [ -s pids ]; do sleep 0.05; done");
     home.lock("job --stop-timeout 100ms -- sh leave").assert_exit(0);
@@ -228,12 +231,12 @@ fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
 }
 
 #[test]
-fn a_stopped_holder_loses_its_command_before_the_next_one_starts() {
+fn suspended_holders_command_is_killed_before_next_holder_starts() {
     let (_server, home) = start();
     let command = "sh -c 'echo $$ > pids; exec sh hold'";
     let mut first = home.lock(&format!("job --lease 8s --stop-timeout 4s -- {command}"));
     wait_lines(&home, "grants", 1);
-    // Like Ctrl-Z, this stops the command too.
+    // Stop the whole process group, including the command, as Ctrl-Z does.
     let group = Pid::from_raw(first.pid() as i32).unwrap();
     let watchdog = children(first.pid())[0];
     let session = || rustix::process::getsid(Pid::from_raw(watchdog as i32)).unwrap();
@@ -245,7 +248,7 @@ fn a_stopped_holder_loses_its_command_before_the_next_one_starts() {
 }
 
 #[test]
-fn killing_either_process_ends_all_descendants() {
+fn killing_lock_process_or_watchdog_kills_all_descendants() {
     // The lease outlasts the test, so its expiry cannot be the cause.
     let start = || Mock::start(600_000, Duration::ZERO);
     let (mock, flags) = (start(), "--lease 10m --stop-timeout 100ms");
@@ -334,7 +337,7 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let token = login.json()["accessToken"].take();
     let mut waiter = Home::new(&server.address());
     waiter.environment.push(("NACRE_TOKEN", token.as_str().unwrap().into()));
-    // The wait ends with the token, while the lock is still held.
+    // The waiter fails when its token expires, while the lock is still held.
     waiter.lock("job -- true").assert_exit(77);
 
     home.write("done", "");

@@ -1,4 +1,5 @@
-//! A real nginx, run and configured by an agent, in front of applications that agents run.
+//! End-to-end test: one agent runs and configures a real nginx, and other agents run its upstream
+//! applications.
 
 use crate::agent::support::{Load, children, publish};
 use nacre_testkit::agent::{Agent, Home};
@@ -9,7 +10,7 @@ use nacre_testkit::skip::has_programs;
 use nacre_testkit::wait::until;
 use rustix::process::Signal;
 
-/// nginx does not retry, so a dead upstream is a failed request.
+/// The nginx config template. Retries are disabled, so a dead upstream causes a failed request.
 const TEMPLATE: &str = "
 daemon off;
 pid nginx.pid;

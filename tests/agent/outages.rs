@@ -1,4 +1,4 @@
-//! A node without a quorum, and a server that has lost its data.
+//! Tests of the agent against a node without a quorum and a server that has lost its data.
 
 use crate::agent::support::{hosts, instance, publish, start, wait_listed};
 use nacre_testkit::agent::Home;
@@ -12,14 +12,15 @@ use serde_json::json;
 const PORTS: &str = "{% for _, list in services | items %}{{ list[0].port }}{% endfor %}";
 
 #[test]
-fn a_node_without_a_quorum_creates_files_but_replaces_none() {
+fn without_quorum_agent_creates_missing_files_but_replaces_none() {
     let mut cluster = Nodes::start(3);
     until("the cluster accepts the write", || cluster.publish(0, "a", "v1"));
     let (home, http) = (Home::new(&cluster.nodes[0].address()), free_port());
     home.write("t", "<{{ configs.a }}>");
     let files = "--group g --config a --file a=plain --template t=rendered --timeout 1s";
     home.start(&format!("{files} --cache cache --once")).assert_exit(0);
-    // The cache records that b is absent, as if the quorum had deleted what this node still has.
+    // Make the cache record `b` as absent, as if the quorum had deleted a config that this node
+    // still has.
     let local = format!("--group g --config b --cache local --http 127.0.0.1:{http}");
     let agent = home.start(&local);
     agent.wait_status("/live", true);
@@ -28,7 +29,7 @@ fn a_node_without_a_quorum_creates_files_but_replaces_none() {
     until("the cluster accepts the write", || cluster.publish(0, "b", "old"));
     cluster.nodes[1..].iter_mut().for_each(Server::kill);
 
-    // As if the quorum had sent v2, and the agent was killed before it wrote its cache.
+    // Simulate an agent that received v2 from the quorum and was killed before it wrote its cache.
     home.write("plain", "v2");
     home.write("rendered", "<v2>");
     home.start(&format!("{files} --cache cache --once")).assert_exit(0);
@@ -74,7 +75,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     drop(agent);
     home.start(&format!("{files} --once")).assert_exit(0);
 
-    // The retention ends.
+    // Cached instances are dropped once `--retain-instances` has elapsed.
     let list = format!("--watch orders --http 127.0.0.1:{http}");
     std::fs::copy(home.path("cache"), home.path("copy")).unwrap();
     let agent = home.start(&format!("--cache copy {list} --retain-instances 100ms"));

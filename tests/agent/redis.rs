@@ -1,4 +1,4 @@
-//! The Redis subset, byte for byte.
+//! Byte-level tests of the Redis protocol subset that the agent serves.
 
 use crate::agent::support::{delete, publish, start};
 use nacre_testkit::agent::Home;

@@ -39,7 +39,7 @@ fn registration_changes_only_at_the_check_thresholds() {
         (200, up, true),
     ] {
         pending.respond(status, body);
-        // The next request shows that this result was processed.
+        // The next check request proves that the agent has processed this result.
         pending = MockRequest::accept(&listener);
         assert_eq!(agent.status()["services"][0]["healthy"], is_healthy, "{status} {body:.20}");
         wait_listed(&server, &[port][..usize::from(is_healthy)]);
@@ -48,7 +48,7 @@ fn registration_changes_only_at_the_check_thresholds() {
 }
 
 #[test]
-fn a_body_fails_a_check_only_if_it_reports_a_failure() {
+fn response_body_fails_a_check_only_if_it_reports_a_failure() {
     let (home, application) = (Home::new(&format!("127.0.0.1:{}", free_port())), Port::open());
     let (listener, port) = (application.listener().unwrap(), application.number());
     let check = format!("--check http://127.0.0.1:{port}/ --check-failures 1 --timeout 100ms");
@@ -112,7 +112,7 @@ fn a_stop_under_load_loses_no_request() {
     let (server, home) = start();
     let (mut agent, port) = home.start_application("--drain 1h");
     wait_listed(&server, &[port]);
-    // A client that has not noticed the deregistration yet.
+    // Simulate a client that has not noticed the deregistration yet.
     let load = Load::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
     load.wait_for_progress();
     agent.signal(Signal::TERM);
@@ -132,7 +132,7 @@ fn a_stop_under_load_loses_no_request() {
 }
 
 #[test]
-fn an_instance_outlives_its_agent_and_keeps_an_operators_changes() {
+fn instance_and_operator_changes_survive_agent_restarts() {
     let (server, home) = start();
     let line = format!("{FAST} --port 1 --check none --lease 10m --maintenance-file out");
     let mut agent = home.start(&format!("{line} --keep-registered --weight 2"));
@@ -164,7 +164,7 @@ fn an_instance_outlives_its_agent_and_keeps_an_operators_changes() {
 }
 
 #[test]
-fn a_lost_instance_is_registered_again_and_a_dead_agents_lease_expires() {
+fn agent_reregisters_lost_instance_and_lease_expires_after_kill() {
     let (server, home) = start();
     let mut agent = home.start(&format!("{FAST} --port 1 --check none --lease 1s"));
     agent.wait_status("/services/0/registered", true);

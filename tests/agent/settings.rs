@@ -1,4 +1,4 @@
-//! Invalid settings, and the examples.
+//! Tests of invalid settings and of the example files.
 
 use crate::agent::support::{assert_contains, instance, publish, start};
 use nacre_testkit::agent::Home;
@@ -12,7 +12,7 @@ fn offline() -> Home {
 }
 
 #[test]
-fn errors_in_a_file_name_the_line_and_the_remedy() {
+fn settings_file_errors_report_the_line_and_a_fix() {
     let home = offline();
     home.write("bad.j2", "\n{% for %}");
     for (settings, line, remedy) in [
@@ -106,7 +106,7 @@ fn quoted_values_and_empty_lists_are_accepted() {
 fn the_example_unit_restarts_after_any_failure() {
     let unit = include_str!("../../tuning/agent/orders.service");
     assert_contains(unit, "\nRestart=on-failure\n");
-    // The agent passes on any exit code of its child.
+    // The agent exits with its child's exit code, so the unit must not treat any code specially.
     assert!(!unit.contains("RestartPreventExitStatus") && !unit.contains("SuccessExitStatus"));
 }
 

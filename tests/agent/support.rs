@@ -1,4 +1,4 @@
-//! The server's HTTP API, processes, and a client that keeps sending requests.
+//! Test helpers: calls to the server's HTTP API, process inspection, and a background request loop.
 
 use nacre_testkit::agent::Home;
 use nacre_testkit::http::{self, get_text, send_ok};
@@ -105,7 +105,7 @@ impl Load {
         Self { is_stopped, count, thread: Some(thread) }
     }
 
-    /// Waits until further requests have begun and succeeded.
+    /// Waits until a few more requests have started and succeeded.
     pub fn wait_for_progress(&self) {
         let target = self.count.load(SeqCst) + 5;
         until("further requests", || {

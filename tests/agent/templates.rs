@@ -23,7 +23,7 @@ fn filters_and_statements_are_rendered() {
 }
 
 #[test]
-fn an_error_names_its_cause_and_quotes_no_config() {
+fn template_error_reports_its_cause_without_config_content() {
     let (server, home) = start();
     publish(&server, "a", "a: 1\nsecret: b: c");
     publish(&server, "deep", &format!("{}{}", "[".repeat(200), "]".repeat(200)));
@@ -70,7 +70,7 @@ fn template_tracks_the_services_of_a_group() {
     agent.wait_status("/live", true);
     drop(agent);
 
-    // The configs and the two groups leave room for only two services.
+    // The configs and the two groups use all but two of the allowed watches.
     home.remove("out");
     let configs: String = (0..196).map(|number| format!("--file {number}={number} ")).collect();
     let agent = home.start(&format!("{line} {configs}"));

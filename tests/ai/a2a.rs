@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 const A2A: &str = "/v3/admin/ai/a2a";
 
-/// A card of A2A 0.3.
+/// Builds an agent card in the A2A 0.3 format.
 fn card(name: &str, version: &str) -> Value {
     json!({
         "name": name,
@@ -86,7 +86,7 @@ fn both_card_formats_keep_all_fields_and_get_defaults() {
 }
 
 #[test]
-fn a_repeated_release_changes_nothing_and_latest_moves_only_on_request() {
+fn repeated_release_is_a_no_op_and_latest_changes_only_on_request() {
     let (grpc, name) = (shared().admin(0).grpc(), "a2a-latest");
     assert_eq!(try_query(&grpc, name, "", "")["errorCode"], 404);
     expect_success(try_release(&grpc, &card(name, "1"), false));
@@ -146,7 +146,7 @@ fn service_card_tracks_the_endpoints_of_its_version() {
 }
 
 #[test]
-fn the_admin_routes_keep_nacos_layout() {
+fn admin_routes_store_cards_in_nacos_config_layout() {
     let (http, name, encoded) = (shared().admin(0), "Admin Agent", "____:Admin_032Agent");
     let (first, mut second) = (card(name, "1").to_string(), card(name, "2"));
     assert_eq!(http.put(A2A, &[("agentCard", &first)]).status, 404);
@@ -176,7 +176,7 @@ fn the_admin_routes_keep_nacos_layout() {
 }
 
 #[test]
-fn nacos_configs_are_served_and_other_configs_are_never_replaced() {
+fn nacos_written_cards_are_served_and_unrelated_configs_are_kept() {
     let http = shared().admin(0);
     let grpc = http.grpc();
     publish_config(&http, "agent-version", "foreign-1.0", &card("foreign", "1.0"));

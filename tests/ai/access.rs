@@ -39,7 +39,7 @@ fn every_route_requires_its_permission() {
 }
 
 #[test]
-fn permissions_can_name_one_resource() {
+fn permission_can_be_limited_to_one_resource() {
     let node = shared();
     let (admin, user) = (node.admin(0), node.user(0, "one-name", &[("public:*:ai/one-own", "rw")]));
     Prompt(&admin, "one-other").release("1.0.0", "other").data();

@@ -88,7 +88,7 @@ fn an_address_that_cannot_be_registered_blocks_no_other_version() {
 }
 
 #[test]
-fn only_the_registered_address_is_removed() {
+fn registry_removes_only_the_address_that_it_registered() {
     let (http, name) = (shared().admin(0), "fixed-shared");
     release(&http, name, "1", &direct(81));
     instance(&http, "POST", "fixed-shared::1", "90", "false");
@@ -119,7 +119,8 @@ fn a_referenced_service_keeps_its_address() {
     await_ports(&http, "fixed-target::2", &[82]);
 }
 
-/// Run by the cluster test, whose nodes it shares.
+/// Checks that a deletion racing with releases converges. Called by the cluster test, to reuse its
+/// nodes.
 pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
     let retry = |request: &dyn Fn() -> Response| {
         until("the request has an outcome", || {
@@ -150,7 +151,7 @@ pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
 }
 
 #[test]
-fn self_reference_keeps_the_address_replaceable() {
+fn address_can_be_replaced_after_server_references_own_service() {
     let (http, server) = (shared().admin(0), server("fixed-own", "1", "mcp-sse"));
     put_direct(&http, &server, 81);
     let data = json!({"groupName": "mcp-endpoints", "serviceName": "fixed-own::1"});

@@ -1,4 +1,4 @@
-//! Agent specs, where they differ from skills.
+//! Tests of the ways in which agent specs differ from skills.
 
 use crate::ai::skill::pack;
 use crate::ai::support::*;

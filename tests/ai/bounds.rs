@@ -1,4 +1,5 @@
-//! Memory and work are bounded for every request, and reads share their encodings.
+//! Tests that memory and work are bounded for every request, and that reads share encoded
+//! responses.
 
 use crate::ai::mcp::{expect_success, server};
 use crate::ai::skill::pack;
@@ -11,7 +12,7 @@ const CLIENT_MCP: &str = "/v3/client/ai/mcp";
 const SKILLS: &str = "/v3/admin/ai/skills";
 const MISSES: &str = "nacre_ai_cache_misses_total";
 
-/// An array whose tree needs about 800 bytes per element.
+/// Builds a JSON array that takes about 800 bytes per element when parsed.
 fn elements(count: usize) -> String {
     format!("[{}]", vec![r#"{"a":0}"#; count].join(","))
 }
@@ -64,7 +65,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
 }
 
 #[test]
-fn the_members_of_a_request_and_the_tags_of_a_resource_are_limited() {
+fn too_many_json_members_or_resource_tags_are_rejected() {
     let admin = shared().admin(0);
     let members: Value = (0..1_025).map(|index| (format!("m{index}"), 0)).collect();
     assert_eq!(admin.grpc().call("QueryMcpServerRequest", members)["errorCode"], 400);
@@ -74,7 +75,7 @@ fn the_members_of_a_request_and_the_tags_of_a_resource_are_limited() {
 }
 
 #[test]
-fn replicas_share_one_encoding_until_the_content_changes() {
+fn readers_share_one_cached_encoding_until_the_content_changes() {
     let node = Fixture::node(&[]);
     let admin = node.admin(0);
     let put = |method, description: &str| {

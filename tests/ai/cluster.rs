@@ -46,7 +46,8 @@ fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
     }
 }
 
-/// The template of a published version. The write before it waits until the node is current.
+/// Returns the template of a published version. A preceding write ensures that the node is up to
+/// date.
 fn served_template(http: &Http, key: &str, version: &str) -> String {
     assert_eq!(
         send_with_retry(http, "POST", "/publish", &[("promptKey", key), ("version", version)]),
@@ -62,7 +63,7 @@ fn one_writer_of_a_version_wins(nodes: &[Http]) {
             on_each(nodes, |index, http| release(http, "race", version, &format!("node {index}")));
         let template = served_template(&nodes[0], "race", version);
         for (index, status) in statuses.into_iter().enumerate() {
-            // The winner gets 409 too if it had to repeat a request that was complete.
+            // The winner also gets 409 if it retried a request that had already succeeded.
             let is_winner = template == format!("node {index}");
             assert!(status == 409 || status == 200 && is_winner, "{index}: {status}, {template}");
         }
@@ -110,7 +111,7 @@ fn a_deletion_never_removes_a_later_version(nodes: &[Http]) {
             is_deleted.store(true, SeqCst);
             was_repeated
         });
-        // After an election, the second deletion may have come last.
+        // A deletion that was retried after an election may have been applied after the release.
         if was_repeated[0] {
             release(&nodes[1], "reused", "1", &template);
         }
@@ -126,7 +127,7 @@ fn versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
             on_each(nodes, |index, http| {
                 for number in 0..VERSIONS {
                     let version = format!("{index}.{number}.0");
-                    // 409: the first attempt was complete, and only its response was lost.
+                    // 409 means that the first attempt succeeded and only its response was lost.
                     assert!(matches!(release(http, "killed", &version, &version), 200 | 409));
                     done.fetch_add(1, SeqCst);
                 }

@@ -1,4 +1,5 @@
-//! What third-party clients and the published specifications expect of responses.
+//! Tests that responses match the published specifications and the expectations of third-party
+//! clients.
 
 use crate::ai::mcp::{column, expect_success, put_direct, server};
 use crate::ai::skill::pack;
@@ -13,7 +14,7 @@ const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
 fn served_card(card: &Value) -> Value {
     let admin = shared().admin(0);
     admin.post(A2A, &[("agentCard", &card.to_string())]).data();
-    // Completing a card again must not make it a different one.
+    // Filling in defaults is idempotent, so resubmitting the same card is not a conflict.
     admin.put(A2A, &[("agentCard", &card.to_string())]).data();
     admin.get(A2A, &[("agentName", card["name"].as_str().unwrap())]).data()
 }
@@ -51,7 +52,7 @@ fn cards_get_defaults_and_security_fields_in_both_formats() {
 }
 
 #[test]
-fn the_http_details_of_a_server_have_null_for_unset_members() {
+fn mcp_server_details_have_null_for_unset_fields() {
     let admin = shared().admin(0);
     let server = json!({"name": "nulls", "protocol": "stdio", "version": "1"}).to_string();
     let tools = r#"{"tools":[{"name":"find"}]}"#;
@@ -63,7 +64,7 @@ fn the_http_details_of_a_server_have_null_for_unset_members() {
 }
 
 #[test]
-fn a_server_that_restarts_while_it_is_withdrawn_regains_its_endpoint() {
+fn mcp_server_restarted_while_offline_regains_its_endpoint() {
     let (admin, name) = (shared().admin(0), ("mcpName", "restarts"));
     let grpc = admin.grpc();
     let release = |tool: &str| {
@@ -92,7 +93,7 @@ fn a_server_that_restarts_while_it_is_withdrawn_regains_its_endpoint() {
 }
 
 #[test]
-fn the_registry_serves_templates_and_no_secrets() {
+fn registry_serves_placeholders_but_no_secret_values() {
     let secret = |value: &str, variables: Value| {
         json!({
             "name": "A", "isSecret": true, "value": value, "variables": variables,
@@ -122,7 +123,7 @@ fn the_registry_serves_templates_and_no_secrets() {
 }
 
 #[test]
-fn the_registry_orders_and_filters_versions_and_allows_other_origins() {
+fn registry_orders_and_filters_versions_and_allows_cors() {
     let (admin, registry) = (shared().admin(0), shared().registry(0));
     for (version, status) in [("3", "deleted"), ("2", "deprecated"), ("1", "active")] {
         let mut server = server("filters/a", version, "stdio");

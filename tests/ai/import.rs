@@ -17,7 +17,7 @@ struct Mock(MockServer);
 impl Mock {
     fn start() -> Self {
         let mut open_streams = Vec::new();
-        // The client closes early when it rejects a response.
+        // Ignore write errors: the client closes early when it rejects a response.
         Self(MockServer::start(move |request| _ = respond(request, &mut open_streams)))
     }
 
@@ -33,7 +33,8 @@ impl Mock {
     }
 }
 
-/// `open_streams` has the connections that stay open; the last is the SSE stream.
+/// Responds to one request. `open_streams` holds the connections that stay open; the last one is
+/// the SSE stream.
 fn respond(http: &MockRequest, open_streams: &mut Vec<TcpStream>) -> std::io::Result<()> {
     let (mut stream, path) = (&http.stream, &*http.target);
     let request: Value = serde_json::from_slice(&http.body).unwrap_or_default();
@@ -126,7 +127,7 @@ fn tools_are_imported_from_an_allowed_address_within_limits() {
         let imports = [(); 4].map(|()| scope.spawn(|| import("mcp-sse", "/stall")));
         until("four imports have connected", || mock.0.connections() == stalled);
         assert_fails(&import("mcp-streamable", "/json"), "4 imports are in progress");
-        // The node's own limit would take 10 s.
+        // Close the stalled streams instead of waiting for the node's 10 s timeout.
         let release = http::request(mock.0.port(), "GET", "/release");
         release.header("authorization", "Bearer secret").send_ok();
         for import in imports {

@@ -1,4 +1,5 @@
-//! What the config APIs and bulk tools can do with the registry's configs, and who owns them.
+//! Tests that the config APIs and bulk tools respect the isolation and ownership of the AI
+//! registry's configs.
 
 use crate::ai::lifecycle::Prompt;
 use crate::ai::support::*;
@@ -93,7 +94,7 @@ fn recreated_user_does_not_inherit_private_resources() {
     let other = node.user(0, "isolated-other", &all);
     let prompt = Prompt(&owner, name);
     prompt.release("1", "isolated-secret").data();
-    // Whether each read API exposes the resource.
+    // Returns, for each read API, whether it exposes the resource.
     let is_visible = |http: &Http| {
         let group = prompt.group("1");
         let query = json!({"group": group, "dataId": "content.json"});
@@ -118,7 +119,7 @@ fn recreated_user_does_not_inherit_private_resources() {
 
     admin.delete("/v3/auth/user", &[("username", name)]).data();
     assert_eq!(Prompt(&admin, name).record()["owner"], "");
-    // The state after a deletion by an older release.
+    // Simulate a user deletion by an older release, which left the owner in the record.
     let mut record = Prompt(&admin, name).record();
     record["owner"] = name.into();
     admin.set_config("nacre-ai-record", "prompt.isolated-owner.json", &record.to_string());
@@ -133,7 +134,8 @@ fn history_of_a_deleted_private_resource_stays_private() {
     let prompt = Prompt(&admin, name);
     prompt.release("1", "isolated-past").data();
     prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
-    // Only the config API leaves a row at the current cluster version.
+    // Delete through the config API, because at the current cluster version only that API writes a
+    // history row.
     let key = [("groupName", "nacos-ai-prompt"), ("dataId", "isolated-history.json")];
     admin.delete(CONFIG, &key).data();
     prompt.send("DELETE", "", &[]).data();
@@ -150,7 +152,7 @@ fn history_of_a_deleted_private_resource_stays_private() {
 }
 
 #[test]
-fn a_write_of_the_registry_ends_the_gray_releases_of_its_projections() {
+fn registry_write_ends_gray_releases_of_its_projections() {
     let admin = shared().admin(0);
     let prompt = Prompt(&admin, "isolated-gray");
     let key = [("group", "nacos-ai-prompt"), ("dataId", "isolated-gray.json")];

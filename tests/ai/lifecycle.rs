@@ -3,7 +3,7 @@
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
-/// A prompt, as one client sees it.
+/// A test handle for one prompt: the HTTP client to use, and the prompt key.
 pub struct Prompt<'a>(pub &'a Http, pub &'a str);
 
 impl Prompt<'_> {
@@ -25,7 +25,7 @@ impl Prompt<'_> {
         self.send("POST", "", &[("version", version), ("template", template)])
     }
 
-    /// What a client receives; `None` for 404.
+    /// Queries the prompt through the client API. Returns `None` for 404.
     #[track_caller]
     pub fn query(&self, fields: Fields<'_>) -> Option<Value> {
         let fields = [&[("promptKey", self.1)], fields].concat();
@@ -62,7 +62,7 @@ impl Prompt<'_> {
         serde_json::from_str(&json.expect("a record")).unwrap()
     }
 
-    /// The number of configs that hold its contents.
+    /// Counts the configs that store the prompt's contents.
     pub fn blob_parts(&self) -> u64 {
         let (prefix, mut count) = (format!("prompt.{}.", self.1), 0);
         for number in 1.. {
@@ -142,7 +142,7 @@ fn latest_tracks_publications_and_falls_back_to_highest_version() {
 }
 
 #[test]
-fn labels_name_published_versions_and_never_move_latest() {
+fn labels_must_point_to_published_versions_and_cannot_change_latest() {
     let http = shared().admin(0);
     let prompt = Prompt(&http, "life-labels");
     prompt.release("1.0.0", "one").data();
@@ -161,7 +161,7 @@ fn labels_name_published_versions_and_never_move_latest() {
 }
 
 #[test]
-fn metadata_is_limited() {
+fn oversized_metadata_is_rejected() {
     let http = shared().admin(0);
     let prompt = Prompt(&http, "life-metadata");
     prompt.release("1.0.0", "one").data();

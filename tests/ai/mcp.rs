@@ -156,7 +156,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
 }
 
 #[test]
-fn the_configs_have_nacos_layout_and_a_listener_is_notified() {
+fn release_writes_configs_in_nacos_layout_and_notifies_listeners() {
     let (http, name) = (shared().admin(0), "mcp-layout");
     let grpc = http.grpc();
     let id = release(&grpc, name, "1.0.0");
@@ -189,7 +189,7 @@ fn the_configs_have_nacos_layout_and_a_listener_is_notified() {
 }
 
 #[test]
-fn an_endpoint_lasts_as_long_as_its_connection() {
+fn endpoint_is_removed_when_its_connection_closes() {
     let (http, name) = (shared().admin(0), "mcp-endpoint");
     let (reader, provider) = (http.grpc(), http.grpc());
     assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
@@ -203,7 +203,7 @@ fn an_endpoint_lasts_as_long_as_its_connection() {
     provider.client.kill();
     until("the endpoint is removed", || ports(&reader, name, "") == json!([]));
 
-    // The SDKs deregister without a version, also after the latest has changed.
+    // The SDKs deregister without a version, even after the latest version has changed.
     let provider = http.grpc();
     expect_success(endpoint(&provider, "registerEndpoint", name, None, 82));
     release(&reader, name, "2");
@@ -300,7 +300,7 @@ fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
 }
 
 #[test]
-fn live_instances_survive_a_deletion_and_exclude_a_fixed_address() {
+fn live_endpoints_survive_deletion_and_conflict_with_fixed_address() {
     let (http, name) = (shared().admin(0), "mcp-live");
     let grpc = http.grpc();
     release(&grpc, name, "1");
@@ -353,7 +353,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 }
 
 #[test]
-fn only_the_lifecycle_moves_the_latest_version() {
+fn latest_version_changes_by_lifecycle_transitions_not_labels() {
     let (http, name) = (shared().admin(0), "mcp-latest");
     let grpc = http.grpc();
     let [id, ..] = ["1.10.0", "1.9.0", "2.0.0"].map(|version| release(&grpc, name, version));
@@ -405,7 +405,7 @@ fn server_stored_by_nacos_is_served_extended_and_deleted() {
 }
 
 #[test]
-fn the_longest_name_and_a_tool_without_the_enabled_field_are_stored() {
+fn longest_name_is_accepted_and_tools_are_enabled_by_default() {
     let (http, name) = (shared().admin(0), "n".repeat(114));
     let tools = json!({"toolsMeta": {"a": {}, "b": {"enabled": false}}});
     let (server, parts) = (server(&name, "1", "mcp-sse"), json!({"toolSpecification": tools}));
@@ -417,7 +417,7 @@ fn the_longest_name_and_a_tool_without_the_enabled_field_are_stored() {
 }
 
 #[test]
-fn client_http_releases_and_searches() {
+fn client_http_api_releases_and_searches_servers() {
     let http = shared().admin(0);
     for (name, protocol, tools) in
         [("mcp-search-a", "stdio", json!(null)), ("mcp-search-b", "mcp-sse", tools())]

@@ -1,4 +1,5 @@
-//! What the registry announces, and its responses where it is disabled or lacks a feature.
+//! Tests of the AI registry's announced capabilities, and of its responses when it is disabled or
+//! lacks a feature.
 
 use crate::ai::support::*;
 use nacre_api::http_api::operation::{Requirement, Target};
@@ -38,7 +39,7 @@ fn only_supported_features_are_announced() {
 }
 
 #[test]
-fn bad_grpc_requests_get_their_own_response_type() {
+fn invalid_grpc_request_gets_an_error_in_its_matching_response_type() {
     let http = shared().admin(0);
     let grpc = http.grpc();
     for body in

@@ -68,7 +68,7 @@ fn matching_md5_returns_304() {
 }
 
 #[test]
-fn only_published_versions_reach_clients_and_the_mirror() {
+fn only_published_versions_are_served_and_mirrored_to_configs() {
     let (http, key) = (shared().admin(0), ("promptKey", "flow"));
     let variables = ("variables", r#"[{"name":"who","defaultValue":"you"}]"#);
     let draft = [key, ("template", "typo"), ("description", "Greets"), ("bizTags", "a,b")];

@@ -92,7 +92,7 @@ fn endpoints_count_against_the_quota_of_their_own_namespace() {
 }
 
 #[test]
-fn endpoints_need_no_quorum() {
+fn endpoints_can_be_registered_without_a_quorum() {
     let (mut cluster, name) = (Fixture::cluster(&[]), "alone");
     let http = client(&cluster.admin(0), "x");
     release(&http, name);

@@ -1,4 +1,4 @@
-//! The community's MCP registry API.
+//! Tests of the standard MCP registry API.
 
 use crate::ai::mcp::{column, put_direct, server};
 use crate::ai::support::*;
@@ -54,7 +54,7 @@ fn pagination_lists_every_public_server_once() {
 }
 
 #[test]
-fn a_version_has_its_remotes_and_no_secrets() {
+fn served_version_lists_its_remotes_and_omits_secrets() {
     let (admin, registry) = (shared().admin(0), shared().registry(0));
     put_direct(&admin, &server("remote/a", "1", "mcp-sse"), 81);
     let mut second = server("remote/a", "2", "mcp-streamable");

@@ -44,7 +44,7 @@ fn unpack(reply: &Response) -> BTreeMap<String, Vec<u8>> {
     (0..ZipArchive::new(Cursor::new(&reply.body)).unwrap().len()).map(read).collect()
 }
 
-/// A `SKILL.md`. `more` are further lines of its front matter.
+/// Builds a `SKILL.md`. `more` holds additional front matter lines.
 fn markdown(name: &str, more: &str) -> Vec<u8> {
     format!("---\nname: {name}\ndescription: About {name}\n{more}---\n# Rules\n").into_bytes()
 }
@@ -70,7 +70,7 @@ fn column(items: &Value, member: &str) -> Value {
 }
 
 #[test]
-fn a_download_has_nacos_headers_and_is_conditional() {
+fn download_has_nacos_headers_and_supports_conditional_requests() {
     let (http, name) = (shared().admin(0), ("name", "headers"));
     let missing = http.get(CLIENT, &[name]);
     assert_eq!((missing.status, missing.code()), (404, 20004));
@@ -184,7 +184,7 @@ fn a_card_can_be_edited_without_changing_its_files() {
 }
 
 #[test]
-fn a_batch_stores_its_valid_entries() {
+fn batch_upload_stores_valid_entries_and_reports_the_rest() {
     let http = shared().admin(0);
     upload(&http, &[], &pack(&[("SKILL.md", &markdown("batch-draft", ""))])).data();
     let archive = pack(&[

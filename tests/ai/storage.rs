@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 const FIXTURE: &str = include_str!("../../src/ai/testdata/record.json");
 
-/// Stores the fixture under a name. It is the state of a write that stopped after its commit:
-/// version 1.0.0 is not in Nacos' layout yet, and the deleted 0.9.0 still is.
+/// Stores the fixture record under `name`. It simulates a write that stopped after its commit:
+/// version 1.0.0 is not yet in Nacos' layout, and the deleted 0.9.0 is still there.
 fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
     // The last blob belongs to a write that stopped before its commit.
     for (id, template) in [("a0", "Hi"), ("a1", "Hello"), ("a2", "Hello again"), ("ff", "Orphan")] {
@@ -26,7 +26,7 @@ fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
 }
 
 #[test]
-fn a_repeated_request_completes_an_interrupted_one() {
+fn retried_request_completes_an_interrupted_write() {
     let http = shared().admin(0);
     type Request = fn(&Prompt<'_>) -> Response;
     let requests: [(&str, Request); 2] = [
@@ -101,7 +101,8 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
     let node = Fixture::node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
     let http = node.admin(0);
     let prompt = Prompt(&http, "quota");
-    // The record, the content, the version and the mirror.
+    // A release uses four of the five allowed configs: the record, the content, the version and the
+    // mirror.
     prompt.release("1.0.0", "one").data();
     assert_eq!(prompt.release("2.0.0", &"x".repeat(200_000)).status, 413);
     let reply = prompt.release("2.0.0", "two");
@@ -114,7 +115,7 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
 }
 
 #[test]
-fn a_server_can_be_withdrawn_and_deleted_above_the_storage_quota() {
+fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
     let mut node = Fixture::node(&[]);
     let (http, name) = (node.admin(0), ("mcpName", "full"));
     let [id, ..] = ["1", "2", "3"].map(|version| release(&http, "full", version, &direct(81)));

@@ -22,12 +22,12 @@ pub struct Fixture {
     /// The console port and the registry port of each node.
     ports: Vec<[u16; 2]>,
     token: String,
-    /// Set for the shared fixture, which its clients keep alive.
+    /// A self-reference, set only for the shared fixture so that its clients can keep it alive.
     this: Weak<Fixture>,
     _home: Directory,
 }
 
-/// One node for all tests that run at the same time. Its registry port is open.
+/// Returns the single node that concurrently running tests share. Its registry port is enabled.
 pub fn shared() -> Arc<Fixture> {
     static SHARED: Mutex<Weak<Fixture>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -104,7 +104,7 @@ impl Fixture {
         self.anonymous(node).with_header("accessToken", &self.token)
     }
 
-    /// The administrator on the console port.
+    /// Returns an admin client for the console port.
     pub fn console(&self, node: usize) -> Http {
         Http { port: self.ports[node][0], context_path: "", ..self.admin(node) }
     }
@@ -113,7 +113,8 @@ impl Fixture {
         Http { port: self.ports[node][1], context_path: "", ..self.anonymous(node) }
     }
 
-    /// Creates a user with these resources and actions.
+    /// Creates a user with the given (resource, action) permissions and returns a client logged in
+    /// as that user.
     pub fn user(&self, node: usize, name: &str, permissions: Fields<'_>) -> Http {
         let (admin, role) = (self.admin(node), format!("role-{name}"));
         admin.post("/v3/auth/user", &[("username", name), ("password", PASSWORD)]).data();
@@ -237,7 +238,7 @@ impl Http {
         value.unwrap_or_else(|| panic!("no series {series}")).parse().expect("a count")
     }
 
-    /// A connection of the AI module with the same credentials.
+    /// Opens a gRPC connection for the AI module with this client's credentials.
     pub fn grpc(&self) -> Grpc {
         let mut profile = Profile::module("ai");
         profile.headers.extend(self.headers.iter().cloned());

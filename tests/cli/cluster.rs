@@ -25,7 +25,7 @@ fn read(client: &Client, content: &str) {
 }
 
 #[test]
-fn wait_covers_all_nodes_and_requests_fail_over() {
+fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
     let mut cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
     let cli = Cli::new(&addresses.join(","));

@@ -1,4 +1,4 @@
-//! The commands on single configs.
+//! Tests of the commands that operate on a single config.
 
 use crate::cli::support::{assert_contains, request, start};
 use nacre_testkit::http;
@@ -117,7 +117,7 @@ fn bad_input_and_failed_conditions_write_nothing() {
 }
 
 #[test]
-fn encrypted_configs_stay_out_of_directories() {
+fn pull_skips_encrypted_configs_and_put_keeps_client_encrypted_ones() {
     let (server, cli) = start();
     cli.put("cipher-aes-db --wait", "first");
     cli.put("cipher-aes-db --wait", "second");
@@ -156,7 +156,7 @@ fn watch_prints_each_version_and_survives_a_restart() {
 }
 
 #[test]
-fn wait_expects_long_polling_clients_to_return() {
+fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
     let (server, cli) = start();
     let is_polling = || {
         let path = "/v3/console/cs/config/delivery?dataId=p&groupName=DEFAULT_GROUP";

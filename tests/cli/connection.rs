@@ -18,7 +18,7 @@ fn administer(server: &Server, command: &str) {
 }
 
 #[test]
-fn login_over_tls_with_a_context_path() {
+fn login_works_over_tls_with_a_context_path() {
     let certificates = Certificates::generate();
     let mut server = Server::start_with(&AUTHENTICATION);
     administer(&server, "user admin");
@@ -60,7 +60,7 @@ fn login_over_tls_with_a_context_path() {
 }
 
 #[test]
-fn proxy_pages_and_plaintext_ports_are_explained() {
+fn errors_explain_proxy_error_pages_and_non_tls_ports() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let page = "HTTP/1.1 413 Too Large\r\ncontent-length: 13\r\n\r\n<html></html>";

@@ -201,7 +201,7 @@ fn an_apply_that_was_killed_can_be_rerun() {
     let state = cli.read("d/.nacre/state.json");
     cli.write("d/G/a", "2");
     cli.ok("config apply d");
-    // As if the command had been killed before it saved its state.
+    // Restore the old state file, as if the command had been killed before saving its state.
     cli.write("d/.nacre/state.json", state);
     assert_contains(&cli.ok("config apply d"), "0 updated, 0 deleted, 1 unchanged");
     cli.write("d/G/a", "3");

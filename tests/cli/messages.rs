@@ -8,7 +8,7 @@ use nacre_testkit::wait::until;
 
 const PASSWORD: &str = "correct-horse-battery";
 
-/// Runs commands on the server's data directory.
+/// Returns a CLI that runs local commands on the server's data directory.
 fn local(server: &Server) -> Cli {
     Cli::new(&server.address()).with("NACRE_DATA", server.home().join("data").to_str().unwrap())
 }
@@ -24,7 +24,7 @@ fn connection_errors_name_what_to_check() {
 }
 
 #[test]
-fn denials_are_translated() {
+fn auth_failures_have_actionable_messages() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let anonymous = Cli::new(&server.address());
     anonymous.fails(4, "config list", "no administrator yet: run `nacre user admin`");

@@ -60,7 +60,7 @@ fn an_empty_namespace_is_deleted_in_every_function_mode() {
 }
 
 #[test]
-fn display_name_is_not_accepted_as_an_id() {
+fn namespace_display_name_is_not_accepted_as_an_id() {
     let (_server, cli) = start();
     cli.ok("namespace create id-1 --name Dev");
     cli.ok("namespace create id-2 --name 测试");

@@ -10,7 +10,7 @@ fn git(cli: &Cli, line: &str) {
     let mut git = Command::new("git");
     git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"]).args(line.split(' '));
     git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(cli.path(""));
-    // All commits have the same time, so it cannot order them.
+    // Give all commits the same timestamp, so that it cannot be used to order them.
     let output = git.env("GIT_COMMITTER_DATE", "2020-01-01T00:00:00Z").output().expect("run git");
     assert!(output.status.success(), "{line}: {output:?}");
 }
@@ -99,7 +99,8 @@ fn without_git_reapplying_superseded_files_is_a_conflict() {
         if cli.path("ci").exists() {
             fs::remove_dir_all(cli.path("ci")).unwrap();
         }
-        // An empty repository hides one that contains the test's directory.
+        // Create an empty repository, so that git does not find one that encloses the test
+        // directory.
         git(&cli, "init ci");
         names.split(' ').for_each(|name| cli.write(&format!("ci/d/G/{name}"), "1"));
         cli.exits(code, &format!("{APPLY}{flags}"))

@@ -46,7 +46,7 @@ fn all_pages_of_a_large_service_are_read() {
 }
 
 #[test]
-fn text_from_the_server_cannot_control_the_terminal() {
+fn control_characters_from_the_server_are_escaped() {
     const TEXT: &str = "x\u{1b}[2J\u{9b}\r\n\t\u{202e}y";
     let (server, cli) = start();
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();

@@ -94,7 +94,7 @@ fn only_the_first_pull_records_baselines_on_the_server() {
 }
 
 #[test]
-fn pulled_changes_are_protected_until_another_checkout_has_them() {
+fn pulled_changes_conflict_with_other_checkouts_until_committed() {
     let (_server, cli) = start();
     let pipeline = |code, files: &[(&str, &str)]| {
         checkout(&cli, "ci", files);
@@ -184,7 +184,7 @@ fn a_source_is_recognized_by_its_name_and_not_by_its_files() {
     assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b", "c"]), "1".into()));
     cli.ok(&format!("config apply second --prune {}", message.lines().last().unwrap().trim()));
     assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b"]), "2".into()));
-    // The first copy has not seen that change.
+    // The first checkout has not seen the second one's change to `b`.
     cli.fails(5, "config apply first", "G/b: changed on the server by another checkout");
     for (directory, content) in [("third", "1"), ("fourth", "2")] {
         checkout(&cli, directory, &[("x", content)]);
@@ -221,7 +221,7 @@ fn a_denied_group_publishes_nothing() {
 }
 
 #[test]
-fn a_directory_that_exceeds_one_batch_is_checked_first() {
+fn directory_larger_than_one_batch_is_validated_before_any_write() {
     let server = Server::start_with(&["-D", "maxContent=10"]);
     let cli = Cli::new(&server.address());
     (0..BATCH_ITEMS_MAX).for_each(|number| cli.write(&format!("d/G/{number}"), "1"));

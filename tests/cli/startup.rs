@@ -29,7 +29,7 @@ fn summary(flags: &str) -> String {
 }
 
 #[test]
-fn the_summary_names_the_addresses_the_directory_and_the_authentication() {
+fn startup_summary_shows_addresses_data_directory_and_auth_status() {
     let (port, console) = (free_port(), free_port());
     let (cli, node) = node(&format!("--port {port} -D nacos.console.port={console}"));
     node.wait_for("Authentication:  off");
@@ -147,7 +147,7 @@ fn starting_node_reports_down_and_reserves_its_ports() {
     assert_response(port, "/nacos/actuator/health", 503, r#"{"status":"DOWN"}"#);
     assert_response(port, "/nacos/actuator/health/liveness", 200, r#"{"status":"UP"}"#);
 
-    // Its gRPC port does not listen yet.
+    // The starting node has reserved its gRPC port but does not listen on it yet.
     let grpc = port + 1000;
     let (_cli, second) = node(&format!("--port {} -D nacos.console.port={grpc}", free_port()));
     let expected = format!("cannot listen on 127.0.0.1:{grpc} (console port)");
@@ -166,13 +166,13 @@ fn assert_one_serves(mut nodes: [Server; 2]) {
 }
 
 #[test]
-fn one_of_two_nodes_on_a_port_serves() {
+fn only_one_of_two_nodes_on_the_same_port_starts() {
     let port = free_port();
     assert_one_serves([(); 2].map(|()| Server::spawn_on(port, &[])));
 }
 
 #[test]
-fn one_of_two_nodes_with_crossed_ports_serves() {
+fn only_one_of_two_nodes_that_need_each_others_ports_starts() {
     let (first, second) = (free_port(), free_port());
     assert_one_serves([(first, second), (second, first)].map(|(port, other)| {
         let dns = format!("nacre.dns.port={}", other + 1000);

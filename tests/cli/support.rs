@@ -91,7 +91,7 @@ impl Cli {
         assert_contains(&self.exits(code, line).stderr, message);
     }
 
-    /// Publishes a content; `name` may be followed by flags.
+    /// Publishes `content` as the config `name`, which may be followed by flags.
     #[track_caller]
     pub fn put(&self, name: &str, content: &str) -> String {
         self.start(&format!("config put {name} -"), content).exits(0).stdout

@@ -51,7 +51,7 @@ fn redirect(bed: &Testbed, node: usize, client: &Client) {
 }
 
 #[test]
-fn a_redirected_provider_is_listed_until_its_next_registration_ends() {
+fn redirected_provider_stays_listed_until_its_new_connection_closes() {
     let (bed, _) = Testbed::running(&[LONG_GRACE]);
     let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
@@ -87,7 +87,7 @@ fn a_redirected_provider_that_does_not_return_expires() {
 /// Uses the quorum side as a timer: once it has dropped the partitioned node's instance, the
 /// retention time has passed on both sides.
 #[test]
-fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
+fn minority_keeps_instances_while_quorum_expires_the_minoritys() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
     let _providers =
         [register_provider(&bed, 0, "majority"), register_provider(&bed, 2, "minority")];
@@ -104,7 +104,7 @@ fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
 }
 
 #[test]
-fn a_restarted_node_obtains_the_instances_of_a_member_that_it_cannot_reach() {
+fn restarted_node_gets_unreachable_members_instances_from_a_peer() {
     let (mut bed, [leader, restarted, unreachable]) = Testbed::running(&[]);
     bed[restarted].kill();
     let _provider = register_provider(&bed, unreachable, "orders");
@@ -123,14 +123,15 @@ fn node_restarted_in_a_partition_serves_no_incomplete_list() {
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
     bed[2].start();
     let list = || bed[2].endpoint().instances("orders");
-    // Longer than the timeouts of the Raft catch-up and of the take-over from connected members.
+    // Wait longer than the timeouts for the Raft catch-up and for taking over instances from
+    // connected members.
     throughout(Duration::from_secs(25), || assert_ne!(list(), Ok(0)));
     bed.network.heal();
     assert_eq!(wait_for("node 2 to serve", list), 1);
 }
 
 #[test]
-fn a_provider_that_fails_over_from_a_frozen_node_stays_listed_when_it_resumes() {
+fn provider_that_left_a_frozen_node_stays_listed_when_node_resumes() {
     let (bed, [_, frozen, _]) = Testbed::running(&[LONG_GRACE]);
     let provider = register_provider(&bed, frozen, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
@@ -143,7 +144,7 @@ fn a_provider_that_fails_over_from_a_frozen_node_stays_listed_when_it_resumes() 
 }
 
 #[test]
-fn an_empty_node_is_not_ready_before_clients_could_return_after_a_full_restart() {
+fn wiped_node_is_unready_after_full_restart_until_clients_return() {
     let (mut bed, _) = Testbed::running(&[]);
     let _provider = register_provider(&bed, 0, "orders");
     for node in [0, 1] {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 const STALE: i32 = 7;
 
-/// The exit code of `nacre backup`, and whether the manifest is marked stale.
+/// Runs `nacre backup`. Returns its exit code and whether the manifest is marked stale.
 fn back_up(bed: &Testbed, node: usize, name: &str) -> (Option<i32>, bool) {
     let target = bed.path(name).display().to_string();
     let output = bed[node].command(&["backup", &target, "--json"]).output().expect("run nacre");

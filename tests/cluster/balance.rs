@@ -1,4 +1,4 @@
-//! Clients spread over the nodes.
+//! Tests of rebalancing client connections across nodes.
 
 use nacre_testkit::http::get_json;
 use nacre_testkit::nodes::Nodes;
@@ -22,7 +22,7 @@ fn overloaded_node_redirects_clients_to_the_least_loaded() {
     let nodes = Nodes::start(3);
     let all: Vec<_> = (0..CLIENTS).map(|_| nodes.client(0)).collect();
     until("each node knows how many clients the others have", || {
-        // Some may have been redirected already, and these clients do not reconnect.
+        // Some clients may already have been redirected, and these test clients do not reconnect.
         matches!(client_counts(&nodes)[..], [0, 0, own] if own > 0)
     });
     let ports = [1, 2].map(|node| nodes.nodes[node].http_port().to_string());

@@ -81,7 +81,7 @@ fn nodes_that_are_killed_during_bootstrap_still_form_one_cluster() {
     for (mode, (victims, delay_ms)) in ["all", "majority"].into_iter().cycle().zip(rounds) {
         let mut bed = Testbed::new(3, &[&format!("nacre.cluster.bootstrap={mode}")]);
         ALL.into_iter().for_each(|node| bed[node].start());
-        // Selects the step of the bootstrap that is interrupted. Any step must be safe.
+        // The delay determines which step of the bootstrap is interrupted. Any step must be safe.
         std::thread::sleep(Duration::from_millis(delay_ms));
         victims.iter().for_each(|&node| bed[node].kill());
         victims.iter().for_each(|&node| bed[node].start());

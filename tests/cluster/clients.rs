@@ -115,7 +115,7 @@ pub fn is_healthy(node: NodeAddresses, round: u64) -> bool {
         && (1..=PROVIDERS).all(|number| list.contains(&format!("\"10.0.0.{number}\"")))
 }
 
-/// Whether a node acknowledges a write.
+/// Publishes a config through `node`. Returns true if the write is acknowledged.
 pub fn try_publish(node: NodeAddresses, data_id: &str, content: &str) -> bool {
     let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
     let response = http::request(node.http, "POST", &target).try_send();

@@ -6,7 +6,8 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use std::fs;
 
-/// Kills each node in turn, including the leader. The others keep serving, and it catches up.
+/// Kills each node in turn, including the leader. The others keep serving, and the killed node
+/// catches up after its restart.
 #[test]
 fn acknowledged_writes_reach_every_node_despite_kills() {
     let mut nodes = Nodes::start(3);
@@ -68,7 +69,7 @@ fn nodes_that_start_late_join_the_same_group() {
     until("it has what was written before", || nodes.content(2, "early").is_some());
 }
 
-/// The other nodes may never start.
+/// A node must be stoppable while it waits, because the other nodes may never start.
 #[test]
 fn a_node_that_waits_for_a_majority_can_be_stopped() {
     let mut nodes = Nodes::spawn(3);

@@ -24,7 +24,7 @@ const FREQUENT_CHECKS: &str = "nacre.cluster.state-check-interval-ms=200";
 const CHECKS: &str = "nacre_cluster_state_checks_total";
 const MISMATCH: &str = "nacre_cluster_state_mismatch";
 
-/// Existing files keep their own identity.
+/// A placeholder identity. It is ignored because the files already exist and have their own.
 const UNUSED_IDENTITY: Identity = Identity { node: 0, cluster: 0 };
 
 fn has_version(node: &Server, version: u64) -> bool {
@@ -59,7 +59,7 @@ fn await_checks(node: &Server, count: u64) {
 }
 
 #[test]
-fn the_version_rises_only_when_every_member_is_up_and_agrees() {
+fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
     let settings = ["nacre.cluster.max-version=1", "nacre.log=nacre::consistency=info"];
     let mut nodes = Nodes::start_with(3, &settings);
     until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
@@ -84,7 +84,7 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_previous_release_can_return_only_until_the_version_has_risen() {
+fn downgrade_is_possible_only_until_the_version_rises() {
     let Some(old) = std::env::var_os("NACRE_OLD_BIN") else {
         nacre_testkit::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");
         return;
@@ -114,7 +114,8 @@ fn the_previous_release_can_return_only_until_the_version_has_risen() {
         until("the previous release accepts writes", || nodes.publish(0, "kept", "returned"));
         return;
     }
-    // First with the entry most likely in the log only, then with a checkpoint that contains it.
+    // The previous release must fail to start in both rounds: first with the version entry most
+    // likely only in the log, then with it in a checkpoint.
     for _ in 0..2 {
         restart(node, old.clone().into());
         assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
@@ -129,7 +130,8 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
     let mut nodes = Nodes::start(3);
     until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
     nodes.nodes.iter_mut().for_each(Server::kill);
-    // Appended to each log in a later term, so that it is committed whichever node is elected.
+    // Append an unknown command to each log in a later term, so that it is committed whichever node
+    // is elected.
     for (term, node) in (1_000..).zip(&nodes.nodes) {
         let mut file = LogFile::new(&files(node));
         let last = file
@@ -196,7 +198,7 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
         assert!(!has_diverged(node));
         until("and stay in service", || is_ready(node));
     }
-    // With the content corrected, only the marker can keep it out of service.
+    // Even with the content corrected, the divergence marker keeps the node out of service.
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "wrong", "right");
     nodes.nodes[2].respawn();
@@ -213,7 +215,7 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
 }
 
 #[test]
-fn writes_restarts_and_snapshots_raise_no_alert() {
+fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     let mut nodes = Nodes::start_with(3, &[FREQUENT_CHECKS]);
     let ports: Vec<u16> = nodes.nodes.iter().map(Server::http_port).collect();
     let is_done = Arc::new(AtomicBool::new(false));
@@ -228,7 +230,7 @@ fn writes_restarts_and_snapshots_raise_no_alert() {
                 );
                 let method = if n % 5 == 4 { "DELETE" } else { "POST" };
                 for target in [config, instance] {
-                    // Writes to a node that is down fail; the others go on.
+                    // Writes to a node that is down are expected to fail.
                     let _ = http::request(port, method, &format!("/nacos/v1/{target}")).try_send();
                 }
                 thread::sleep(std::time::Duration::from_millis(10));
@@ -241,7 +243,7 @@ fn writes_restarts_and_snapshots_raise_no_alert() {
         node.kill();
         node.start_again();
     }
-    // More than the log keeps, so that an empty node needs a snapshot.
+    // Write more than the log retains, so that an empty node needs a snapshot.
     let client = nodes.client(0);
     let large =
         serde_json::json!({"dataId": "large", "group": "g", "content": "x".repeat(3 << 20)});

@@ -70,7 +70,8 @@ fn full_or_failed_disk_is_reported_as_cause_of_rejected_writes() {
     }
 }
 
-/// Covers the lists of Nacos' console. With `aggregation=false` they cover only one node.
+/// Tests the subscriber and listener lists of Nacos' console. With `aggregation=false` they include
+/// only the queried node.
 #[test]
 fn subscriber_and_listener_lists_cover_all_nodes() {
     let nodes = Nodes::start(2);
@@ -128,7 +129,7 @@ fn rule_update_reaches_every_reachable_node() {
     until("the nodes know each other", || rules(&nodes.nodes[0]).len() == 3);
     let response = put(&nodes.nodes[0], 7);
     assert_eq!((&response["silent"], &response["refused"]), (&json!([]), &json!([])), "{response}");
-    // Also waits for the links between all nodes.
+    // This also waits until the links between all nodes are up.
     until("every node has it", || nodes.nodes.iter().all(|node| rules(node) == [7, 7, 7]));
     nodes.nodes[0].kill();
     let response = put(&nodes.nodes[1], 8);

@@ -7,7 +7,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
 use nacre_testkit::wait::until;
 
-/// Enough for every link to carry some.
+/// Enough services that every core link carries some.
 const SERVICES: usize = 32;
 
 /// The size of an instance's metadata, which dwarfs heartbeats and digests.
@@ -32,7 +32,7 @@ fn received_bytes(node: &Server, path: &str) -> usize {
     metric(node, "nacre_distro_bytes_total", &[path, "\"received\""])
 }
 
-/// The links on which each core of a node sends, and receives.
+/// Returns the number of sending links and of receiving links on each core of a node.
 fn links(node: &Server, cores: usize) -> [Vec<usize>; 2] {
     ["sender", "receiver"].map(|role| {
         let count = |core| metric(node, "nacre_distro_links", &[role, &format!("core=\"{core}\"")]);
@@ -75,7 +75,7 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
         restart_with(node, &format!("nacre.shards={shards}"));
     }
     nodes.nodes.iter_mut().for_each(Server::wait);
-    // The middle core of three shares slots with both cores of two.
+    // On the three-core node, the middle core shares slots with both cores of the two-core node.
     for (node, expected) in nodes.nodes.iter().zip([vec![5], vec![3, 3], vec![2, 3, 2]]) {
         until("every core has its links", || {
             links(node, expected.len()).iter().all(|links| *links == expected)
@@ -111,7 +111,7 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
 }
 
 #[test]
-fn the_switch_to_core_links_empties_no_list() {
+fn switching_to_core_links_pushes_no_empty_list() {
     const LIMIT: &str = "nacre.cluster.max-version";
     let mut nodes = Nodes::spawn_with(3, vec!["nacre.shards=2".to_owned()]);
     restart_with(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
@@ -151,7 +151,7 @@ fn the_switch_to_core_links_empties_no_list() {
 }
 
 #[test]
-fn links_that_cannot_connect_are_reported_until_they_return() {
+fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
     // Core links open when node 2 returns without this limit.
     bed[2].settings.push("nacre.cluster.max-version=2".to_owned());

@@ -31,7 +31,7 @@ fn kill(node: &mut Server, downtime: Duration) -> &'static str {
 /// Injects one random fault and recovers from it. Returns its name.
 fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
     let victim = random.below(nodes.nodes.len() as u64) as usize;
-    // The duration of the fault, not a wait for a condition.
+    // This is how long the fault lasts; the sleep does not wait for any condition.
     let length = Duration::from_millis(random.below(DOWN_MS_MAX));
     let node = &mut nodes.nodes[victim];
     match random.below(6) {
@@ -68,7 +68,7 @@ fn from_environment(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn random_failures_lose_no_write_and_empty_no_list() {
+fn random_faults_cause_no_lost_write_or_empty_list() {
     // With `NACRE_KILLS`, the only fault is killing the nodes in turn.
     let kills = from_environment("NACRE_KILLS");
     let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(FAULTS);

@@ -1,5 +1,6 @@
-//! The testbed's firewall matches the connections that its rules name. It recognizes core links by
-//! the lengths of their first messages, so a change of the peer protocol can break it.
+//! Tests that the testbed's firewall rules match the intended connections. The firewall recognizes
+//! core links by the lengths of their first messages, so a change of the peer protocol can break
+//! it.
 
 use nacre_testkit::testbed::firewall::{ConnectionKind, Rule};
 use nacre_testkit::testbed::network::peer_port;

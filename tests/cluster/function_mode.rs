@@ -6,7 +6,7 @@ use nacre_testkit::port::Port;
 use nacre_testkit::wait::until;
 use serde_json::Value;
 
-/// Enough that every member is responsible for some.
+/// Enough instances that every member is responsible for probing some.
 const INSTANCES: usize = 24;
 
 fn restart(nodes: &mut Nodes, node: usize, mode: &str) {

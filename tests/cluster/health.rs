@@ -38,7 +38,7 @@ fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
         bed.publish(leader, "app", &version.to_string());
         !bed[frozen].endpoint().is_ready()
     });
-    // The node stays behind when the writes stop.
+    // The node remains behind, and so unready, after the writes stop.
     throughout(Duration::from_secs(3), || {
         let endpoint = bed[frozen].endpoint();
         assert!(!endpoint.is_ready(), "ready with {:?} of {version}", endpoint.read("app"));
@@ -71,7 +71,7 @@ fn a_restarted_node_is_not_ready_until_its_peers_reach_it() {
     bed.network.block_inbound(restarted);
     bed[restarted].start();
     let endpoint = bed[restarted].endpoint();
-    // Longer than the timeouts of catching up and of taking over instances together.
+    // Wait longer than the catch-up timeout and the instance take-over timeout combined.
     throughout(Duration::from_secs(25), || assert!(!endpoint.is_ready()));
     bed.network.heal();
     wait_until("readiness", || endpoint.is_ready());

@@ -13,7 +13,8 @@ const PORT: u16 = 8_848;
 
 /// Hosts that run one node each; removed when dropped.
 pub struct Hosts {
-    /// Part of all names and addresses, so that concurrent tests do not collide.
+    /// A unique number used in all link names and addresses, so that concurrent tests do not
+    /// collide.
     number: u8,
     /// Reserves `number` until the links are removed.
     _lock: UnixListener,
@@ -120,7 +121,8 @@ impl Drop for Hosts {
         }
         let bridge = self.bridge();
         for host in 1..=self.count {
-            // Sockets that linger keep a namespace for a while, but not its link.
+            // Delete the link explicitly, because lingering sockets can keep its namespace alive
+            // for a while.
             ip(&format!("link del {bridge}-{host}"));
             ip(&format!("netns del {}", self.name(host)));
         }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
-/// Moves the nodes at these positions of the leader-first order to new addresses, all at once.
+/// Moves the selected nodes to new addresses simultaneously. `positions` index the nodes with the
+/// leader first.
 fn change_addresses(positions: &[usize]) {
     let (mut bed, nodes) = Testbed::running(&[]);
     bed.publish(nodes[0], "before", "v1");
@@ -29,17 +30,17 @@ fn change_addresses(positions: &[usize]) {
 }
 
 #[test]
-fn a_follower_changes_its_address() {
+fn follower_keeps_its_identity_after_an_address_change() {
     change_addresses(&[1]);
 }
 
 #[test]
-fn the_leader_changes_its_address() {
+fn leader_keeps_its_identity_after_an_address_change() {
     change_addresses(&[0]);
 }
 
 #[test]
-fn all_members_change_their_addresses() {
+fn members_keep_their_identities_after_all_addresses_change() {
     change_addresses(&ALL);
 }
 
@@ -58,7 +59,7 @@ fn a_wiped_member_is_replaced_although_another_member_has_taken_its_address() {
 }
 
 #[test]
-fn a_clone_of_the_leader_exits() {
+fn node_started_from_a_copy_of_the_leaders_directory_exits() {
     let (mut bed, [leader, ..]) = Testbed::running(&["nacre.raft.election-timeout-ms=5000"]);
     let clone = bed.add_node();
     bed[leader].signal(Signal::STOP);
@@ -81,7 +82,8 @@ fn a_node_does_not_start_after_an_interrupted_restore() {
 
 #[test]
 fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
-    // No election during the copy: the lost entries and the new ones must have different terms.
+    // The long election timeout prevents an election during the copy: the lost entries and the new
+    // ones must have different terms.
     let (mut bed, [intact, second, third]) =
         Testbed::running(&["nacre.raft.election-timeout-ms=5000"]);
     let snapshots = [second, third].map(|node| (node, bed.path(&format!("snapshot-{node}"))));
@@ -143,7 +145,7 @@ fn a_cloned_directory_does_not_replace_the_live_member() {
 
     bed.set_member_list(clone, &[leader, other, clone]);
     bed[clone].start();
-    // Longer than the time after which a starting node stops waiting for a quorum.
+    // Wait longer than a starting node waits for a quorum.
     throughout(Duration::from_secs(14), || assert!(!bed[clone].endpoint().is_ready()));
     assert_eq!(bed[leader].status().members(true), bed.addresses(&ALL));
     bed.publish(original, "app", "v1");

@@ -32,7 +32,7 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
 
 /// The clients of a killed node register again elsewhere. Until then their instances stay listed.
 #[test]
-fn killing_and_restarting_a_node_empties_no_list() {
+fn killing_and_restarting_a_node_pushes_no_empty_list() {
     let mut nodes = Nodes::start(3);
     let provider = nodes.client(0);
     let watcher = nodes.client(1);

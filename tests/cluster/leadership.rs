@@ -80,7 +80,7 @@ fn leader_steps_down(fault: DiskFault) {
 
     bed[leader].disk.set_fault(None);
     if fault == DiskFault::SyncError {
-        // A failed sync latches the store until a restart.
+        // After a failed sync, the store rejects writes until a restart.
         bed[leader].kill();
         bed[leader].start();
     }

@@ -13,7 +13,7 @@ use serde_json::json;
 /// The MD5 of content that the cluster has never had.
 const UNSEEN: &str = "0123456789abcdef0123456789abcdef";
 
-/// The gRPC status of a watch that `nacre agent` would open with unseen content.
+/// Opens a config watch with an unseen MD5, as `nacre agent` would, and returns its gRPC status.
 fn watch_status(node: &Server) -> Option<String> {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "app".to_owned() };
     let request =

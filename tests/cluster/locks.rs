@@ -42,7 +42,7 @@ fn administrators(bed: &Testbed) -> [TypedClient; 3] {
 }
 
 #[test]
-fn locks_are_exclusive_fair_and_protected() {
+fn locks_are_exclusive_fifo_and_require_permission() {
     let (bed, _) = Testbed::running(&[AUTHENTICATION, STABLE_LEADER]);
     let nodes = administrators(&bed);
     std::thread::scope(|scope| {
@@ -231,7 +231,7 @@ pub fn assert_rejected_by_version(node: &TypedClient) {
 }
 
 #[test]
-fn a_renewal_outlasts_a_hung_and_a_killed_leader() {
+fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
     let (mut bed, _) = Testbed::running(&[]);
     let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), ""));
     wait_until("the cluster version allows locks", || {
@@ -243,13 +243,14 @@ fn a_renewal_outlasts_a_hung_and_a_killed_leader() {
         let (nacos, typed) =
             (NacosClient::connect(&nodes[(leader + 1) % 3], "a"), (leader + 2) % 3);
         bed[leader].signal(signal);
-        // One attempt each, as the Java client makes.
+        // Renew with a single attempt per API, as the Java client does.
         std::thread::scope(|scope| {
             scope.spawn(|| assert_eq!(nodes[typed].try_renew("job", "a", token), Ok(token)));
             let response = nacos.call("RENEW", "job", &json!({}));
             assert_eq!(response["lockResult"]["reentrantCount"], 1, "{signal:?}: {response}");
         });
-        // Detaches the lock from the connection, whose end would release it.
+        // A renewal through the typed API detaches the lock from the Nacos connection, so closing
+        // that connection does not release it.
         assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
         if signal == Signal::STOP {
             // The former leader still believes that it is the leader when it resumes.

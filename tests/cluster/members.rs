@@ -140,7 +140,7 @@ fn member_started_without_a_member_list_exits_with_an_error() {
 
 /// An address server lists the members at the first start; later the nodes start without it.
 #[test]
-fn an_address_server_lists_the_members() {
+fn members_are_discovered_through_an_address_server() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("its address").port();
     let count = 3;

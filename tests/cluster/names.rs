@@ -1,4 +1,4 @@
-//! Members whose names have several addresses.
+//! Tests of members whose host names resolve to several addresses.
 
 use nacre_testkit::hosts_file::binary_with_hosts;
 use nacre_testkit::testbed::endpoint::HTTP_PORT;
@@ -6,7 +6,7 @@ use nacre_testkit::testbed::network::advertised;
 use nacre_testkit::testbed::{Testbed, wait_for, wait_until};
 
 #[test]
-fn members_connect_although_the_first_address_of_their_names_refuses() {
+fn members_fall_back_to_the_second_address_of_a_host_name() {
     let mut bed = Testbed::new(2, &[]);
     let entries = [0, 1].map(|node| {
         format!("::1 nacre-{node}\n{} nacre-{node}\n", advertised(bed[node].endpoint().ip()))
@@ -20,7 +20,7 @@ fn members_connect_although_the_first_address_of_their_names_refuses() {
     }
     bed.publish(0, "key", "value");
     bed.wait_content(&[0, 1], "key", "value");
-    // Instances travel on core links, which are connections of their own.
+    // Instances are replicated over core links, which are separate connections.
     let register = "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port=1";
     wait_for("a registration", || match bed[0].endpoint().post(register, &[], "")? {
         (200, _) => Ok(()),

@@ -48,7 +48,7 @@ fn a_restart_pushes_no_empty_list() {
     clients.finish();
 }
 
-/// What scanners send to any port they find.
+/// Payloads that port scanners send to any open port.
 const SCANS: [&[u8]; 4] = [
     b"GET / HTTP/1.1\r\nhost: x\r\n\r\n",
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0",
@@ -114,7 +114,7 @@ impl Drop for StopGuard<'_> {
 
 /// Reported outage: two programs wrote the member file concurrently, and members were removed.
 #[test]
-fn edits_of_the_member_file_change_no_member() {
+fn concurrent_edits_of_the_member_file_do_not_change_membership() {
     let mut nodes = Nodes::start(3);
     let files: Vec<_> = nodes.nodes.iter().map(|node| node.home().join("data/conf")).collect();
     let members = |nodes: &Nodes, node: usize| {

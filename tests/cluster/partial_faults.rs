@@ -39,7 +39,7 @@ fn subscribe_typed(bed: &Testbed, node: usize, name: &str) -> GrpcStream<Subscri
 }
 
 #[test]
-fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override() {
+fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     let (bed, [leader, first, second]) = Testbed::running(&[
         STABLE_LEADER,
         "nacre.cluster.state-check-interval-ms=0",
@@ -103,7 +103,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=3600000"]);
     let provider = register_provider(&bed, 2, "live");
     wait_listed(&bed, &ALL, "live", 1);
-    // Some of them are checked by node 2.
+    // Register enough instances that node 2 is responsible for checking some.
     for port in 1..=20 {
         let port = port.to_string();
         let query = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", &port)];
@@ -117,7 +117,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &heartbeat);
     assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
     wait_listed(&bed, &[0, 1], "dead", 0);
-    // With the wait above, longer than a stopped node's instances are retained.
+    // Together with the wait above, this exceeds the retention time of a stopped node's instances.
     throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));
     assert!(bed[2].endpoint().is_ready());
     assert!(provider.query(&ServiceName::public("live"), "", false).is_ok());

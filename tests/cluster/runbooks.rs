@@ -37,7 +37,8 @@ fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
     }
 }
 
-/// Runs one line, with the testbed in the role of systemd and with the node's own directories.
+/// Runs one runbook line, mapping `systemctl` to the testbed and the documented paths to the node's
+/// directories.
 fn execute(bed: &mut Testbed, node: usize, line: &str) {
     match line {
         "systemctl start nacre" => bed[node].start(),
@@ -65,7 +66,8 @@ fn backups(bed: &Testbed, node: usize) -> String {
     path.display().to_string()
 }
 
-/// A cluster in which all nodes have `app` = `v1`, its nodes with the leader first, and its id.
+/// Starts a cluster in which all nodes have `app` = `v1`. Returns it, its nodes with the leader
+/// first, and its ID.
 fn cluster() -> (Testbed, [usize; 3], String) {
     let (bed, nodes) = Testbed::running(&["nacre.cluster.bootstrap=all"]);
     bed.publish(nodes[0], "app", "v1");
@@ -83,7 +85,7 @@ fn assert_serves_and_accepts_writes(bed: &Testbed) {
 }
 
 #[test]
-fn a_damaged_member_is_replaced() {
+fn runbook_replaces_a_damaged_member() {
     let (mut bed, [damaged, ..], id) = cluster();
     bed[damaged].kill();
     fs::write(bed[damaged].data.join("raft/state.redb"), [0xa5; 8_192]).expect("damage the store");
@@ -96,7 +98,7 @@ fn a_damaged_member_is_replaced() {
 }
 
 #[test]
-fn a_survivor_recovers_from_quorum_loss() {
+fn runbook_recovers_from_quorum_loss() {
     let (mut bed, [leader, survivor, other], id) = cluster();
     // One lost node has a new disk; the other still has files of the old cluster.
     bed[leader].kill();

@@ -92,7 +92,8 @@ fn a_lagging_follower_catches_up_from_the_log_on_a_slow_link() {
         bed.publish(leader, &format!("config-{config}"), &content(config as u64, BYTES));
     }
     assert!(log_index(&bed, leader, "log_purged") <= applied, "the log is still complete");
-    // A write whose outcome was unknown has been retried, and may be in the log twice.
+    // Count the log entries, because a write with an unknown outcome is retried and may be in the
+    // log twice.
     let entries = (log_index(&bed, leader, "log_last") - last_before) as usize;
 
     bed.network.set_links(&[lagging], &ALL, Link::SLOW);
@@ -117,7 +118,7 @@ fn a_lagging_follower_catches_up_from_a_snapshot_on_a_slow_link() {
     let large = content(1, BYTES);
     let mut writes = 0;
     wait_for("the log to be purged", || {
-        // 40 MiB exceed the part of the log that is kept for followers.
+        // Write 40 MiB, which is more than the log retains for followers.
         while writes < 20 {
             writes += 1;
             bed.publish(leader, "large", &format!("{writes}{large}"));

@@ -17,7 +17,7 @@ fn plaintext_and_idle_connections_are_closed() {
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         stream.write_all(payload).expect("write");
         let mut response = Vec::new();
-        // The connection may be reset; what counts is that it ends.
+        // A reset is fine too, as long as the connection is closed.
         let ended = stream.read_to_end(&mut response);
         let timed_out = ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
         assert!(!timed_out, "it is still open");

@@ -1,5 +1,5 @@
-//! A wrong system clock: revisions never decrease, and timestamps and tokens follow the clock once
-//! it is corrected.
+//! Tests with a wrong system clock: revisions never decrease, and timestamps and tokens follow the
+//! clock once it is corrected.
 
 use crate::crash::configs::{Outcome, connect, publish_sized, until};
 use crate::crash::shim;
@@ -21,7 +21,8 @@ struct SkewedServer {
 }
 
 impl SkewedServer {
-    /// `None` without a C compiler; the test is then skipped with a message.
+    /// Starts a server whose clock is shifted by `seconds`. Returns `None` and skips the test if
+    /// there is no C compiler.
     fn start(seconds: i64) -> Option<Self> {
         Self::start_with(seconds, &[])
     }
@@ -36,7 +37,8 @@ impl SkewedServer {
         Some(Self { server: Server::start_in(home, arguments, &environment), shift })
     }
 
-    /// Replaces the file atomically: the server may read it at any moment.
+    /// Sets the clock shift. The file is replaced atomically, because the server may read it at any
+    /// moment.
     fn set(&self, seconds: i64) {
         let new = self.shift.with_extension("new");
         fs::write(&new, seconds.to_string()).expect("write the clock");
@@ -135,7 +137,7 @@ fn a_corrected_clock_makes_valid_tokens_work_again() {
 }
 
 #[test]
-fn revisions_follow_the_clock_across_restarts_and_do_not_decrease_after_a_restore() {
+fn revisions_track_the_clock_and_do_not_decrease_after_a_restore() {
     let Some(mut shifted) = SkewedServer::start(0) else { return };
     for _ in 0..2 {
         shifted.server.kill();

@@ -25,7 +25,7 @@ const CAS_FAILED: &str = "Cas publish fail, server md5 may have changed.";
 /// The message for a write that was in progress when the store stopped.
 pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 
-/// The result of a write for its client.
+/// The outcome of a write, as seen by its client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Done,
@@ -50,8 +50,8 @@ pub fn connect(address: SocketAddr) -> Result<Client, ClientError> {
     Ok(client)
 }
 
-/// Mostly small contents, some of many pages. New keys may have larger ones, since they are read
-/// seldom.
+/// Generates the content of a write: mostly small, sometimes many pages long. [`HEAVY`] keys may
+/// get larger contents, since they are rarely read.
 fn content(key: &str, number: u64) -> String {
     let hash = mix(number ^ mix(key.len() as u64));
     let bytes = match hash % 32 {
@@ -129,7 +129,7 @@ fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
 /// The current value of a key, or `Err` if there is no response.
 ///
 /// # Panics
-/// If the parts of the answer come from different writes.
+/// If the parts of the response come from different writes.
 pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientError> {
     let body = json!({"dataId": key, "group": GROUP, "tenant": ""});
     let body = body.to_string();
@@ -155,7 +155,6 @@ fn consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
     same.then_some(StoredConfig { number, md5 })
 }
 
-/// A gauge or counter by its name.
 pub fn metric(server: &Server, name: &str) -> f64 {
     nacre_testkit::http::metric(server, name).unwrap_or_else(|| panic!("no series {name}"))
 }

@@ -14,7 +14,7 @@ const BALLAST_BYTES: usize = 36 << 20;
 /// More publishes than fit next to the ballast file.
 const PUBLISHES_MAX: usize = 1_000;
 
-/// A disk that is more than half full.
+/// Mounts a disk that a ballast file fills more than halfway.
 fn mount_with_ballast() -> Option<Mount> {
     let mount = Mount::memory(DISK_BYTES)?;
     fs::write(mount.data().join("ballast"), vec![1; BALLAST_BYTES]).expect("ballast");

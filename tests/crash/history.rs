@@ -15,14 +15,15 @@ pub struct Operation {
     pub key: usize,
     pub kind: OperationKind,
     pub begin: Timestamp,
-    /// `None` without a response: it may have taken effect at any later time, or never.
+    /// Time of the response. `None` if there was none: the operation may have taken effect at any
+    /// later time, or never.
     pub end: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OperationKind {
     Read(u64),
-    /// A value that no other write has, and the value that it replaces if it is conditional.
+    /// A write of the unique value `number`. For a CAS, `replaces` is the expected current value.
     Write {
         number: u64,
         replaces: Option<u64>,
@@ -33,7 +34,7 @@ pub enum OperationKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteOutcome {
     Done,
-    /// Its condition did not hold.
+    /// The CAS condition did not hold.
     Lost,
     /// The server responded that nothing was written.
     Rejected,
@@ -80,7 +81,7 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
     Ok(last)
 }
 
-/// The position of each value that was written, and the last value.
+/// Returns each written value's position in the order of writes, and the last value.
 fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64), String> {
     let mut positions = HashMap::from([(base, 0)]);
     let mut next: HashMap<u64, u64> = HashMap::new();
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn single_writer_histories_are_checked() {
+    fn checker_accepts_only_linearizable_single_writer_histories() {
         let writes = [put(1, 10, Some(20)), put(2, 30, Some(40)), put(3, 50, None)];
         let with = |reads: &[Operation]| check(0, &[&writes[..], reads].concat());
         assert_eq!(with(&[]), Ok(2));
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn concurrent_cas_histories_are_checked() {
+    fn checker_accepts_only_linearizable_cas_histories() {
         let chain =
             [swap(0, 7, WriteOutcome::Done, 10, 20), swap(7, 3, WriteOutcome::Done, 15, 40)];
         let with = |more: &[Operation]| check(0, &[&chain[..], more].concat());

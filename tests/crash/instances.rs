@@ -1,5 +1,6 @@
-//! Persistent instances, and metadata that administrators set on them, as values of keys. The value
-//! is a number in the metadata of the only instance of the service named like the key.
+//! Uses persistent instances and their administrator-set metadata as a key-value store for the
+//! crash tests. A key is a service name, and its value is a number in the metadata of that
+//! service's only instance.
 
 use crate::crash::configs::{FAILED, FULL, Outcome, STOPPING, UNKNOWN};
 use nacre_client::{Client, ClientError};

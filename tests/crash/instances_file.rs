@@ -1,4 +1,4 @@
-//! The file of ephemeral instances at shutdown, and when it is damaged from outside.
+//! Tests of the ephemeral instances file: saving at shutdown, and recovery from external damage.
 
 use crate::crash::configs::{metric, until};
 use nacre_client::{Client, Profile, ServiceName, instance};

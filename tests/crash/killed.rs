@@ -13,11 +13,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The number of kills if `NACRE_KILLS` is unset: as many as fit into a minute on a busy machine.
 const KILLS: u64 = 25;
-/// Kills for each data directory: the stored history grows with each kill (3 MiB on a fast
-/// machine), and so does the time of a start. A remainder is spread over the directories.
+/// Number of kills per data directory. Limited because the stored history grows with each kill (3
+/// MiB on a fast machine), and startup time with it. A remainder is spread over the directories.
 const KILLS_PER_DIRECTORY: u64 = 50;
 const _: () = assert!(KILLS_PER_DIRECTORY >= KILLS);
-/// Longest time before a kill; short, so that kills often meet the first checkpoint.
+/// Longest time before a kill. Short, so that kills often coincide with the first checkpoint.
 const WORK_MS_MAX: u64 = 800;
 /// Longest time from SIGTERM to the kill; an orderly stop of the debug build takes about as long.
 const STOPPING_MS_MAX: u64 = 60;
@@ -25,14 +25,16 @@ const STOPPING_MS_MAX: u64 = 60;
 const STARTING_MS_MAX: u64 = 120;
 /// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
-/// Keys of earlier rounds that are checked after each kill; after the last kill all are.
+/// Number of keys from earlier rounds that are checked after each kill. After the last kill, all
+/// keys are checked.
 const SPOT_CHECKS: u64 = 20;
 /// The maximum number of new keys to remember; above it, every second one is dropped.
 const SETTLED_MAX: usize = 100_000;
 /// One in this many kills comes right after a checkpoint, while the log is being purged.
 const AFTER_CHECKPOINT: u64 = 12;
 const CHECKPOINTS: &str = "nacre_store_checkpoints_total";
-/// A small history, so that its removal is also in progress when the server is killed.
+/// Settings with a small history limit, so that history pruning is also in progress when the server
+/// is killed.
 const SETTINGS: [&str; 6] = [
     "-D",
     "nacre.config.history.max-bytes=16777216",
@@ -114,7 +116,8 @@ struct Stats {
 impl Trial {
     fn new(random: Random) -> Self {
         let server = Server::start_with(&SETTINGS);
-        // The clients' threads end before the test does, but the compiler cannot know.
+        // Leak the context to get a `'static` reference: the client threads end before the test,
+        // but the compiler cannot prove it.
         let context: &'static Context = Box::leak(Box::new(Context::new(server.grpc_address())));
         let client = connect(context.address).expect("connect");
         let bases = (0..KEYS).map(|key| {

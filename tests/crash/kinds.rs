@@ -25,7 +25,7 @@ struct Node {
     group: Group<Replica>,
 }
 
-/// What readers see of each kind, and the revision.
+/// The readable state of each resource kind, and the revision.
 type Dump = (Vec<(&'static str, String)>, u64);
 
 fn directory(path: &Path) -> Arc<Directory> {
@@ -95,7 +95,8 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
     let (meta, chunks) = node.backup().await;
-    // Recovered nodes must also apply further commands as a node that has never stopped.
+    // Record the results of further commands on this node, which never stopped. Recovered nodes
+    // must produce the same.
     let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
     node.group.stop().await;
 
@@ -112,7 +113,7 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     assert_eq!(again, next, "{name}: commands after a restore");
     node.group.stop().await;
 
-    // The snapshot must replace what the follower has of every kind.
+    // The snapshot must replace the follower's existing data of every kind.
     let node = Node::open(&root.join("follower")).await;
     for other in ALL {
         node.put_examples(other).await;
@@ -122,8 +123,9 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     node.group.stop().await;
 }
 
-/// While the cluster is held at an older version, nothing is committed or stored that a member of
-/// that version does not know. Afterwards the rejected commands are accepted.
+/// Checks that while the cluster version is held at `oldest`, nothing is committed or stored that a
+/// member of that version does not support. The rejected commands are accepted once the version may
+/// rise.
 async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
     let name = kind.name;
     let node = Node::open(&root.join(format!("version-{oldest}"))).await;

@@ -27,7 +27,7 @@ impl Mount {
         })
     }
 
-    /// An ext4 in a file of `bytes` bytes, which turns read-only at its first error.
+    /// Mounts an ext4 image file of `bytes` bytes, which turns read-only at its first error.
     pub fn disk(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let image = image(data);
@@ -38,8 +38,8 @@ impl Mount {
         })
     }
 
-    /// An ext4 that can lose blocks: its image is on a tmpfs that has little more space than the
-    /// image takes.
+    /// Mounts an ext4 image whose blocks can be made to fail: the image is on a tmpfs with barely
+    /// more space than it needs.
     pub fn thin(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let below = backing_dir(data);
@@ -125,7 +125,8 @@ impl Mount {
         fs::remove_file(backing_dir(&self.data()).join("filler")).expect("remove the filler");
     }
 
-    /// A copy of what is on the disk now, without the kernel's page cache.
+    /// Simulates a power cut: mounts a copy of the disk image, which lacks the data that is only in
+    /// the page cache.
     pub fn after_a_power_cut(&self) -> Self {
         let after = Self::new(|data| {
             fs::copy(image(&self.data()), image(data)).expect("copy an image");
@@ -136,8 +137,8 @@ impl Mount {
 
     /// Repairs the disk as an operator would: unmount, e2fsck, mount.
     pub fn repair_disk(&self) {
-        // An io_uring instance outlives its process by a moment, and with it the socket in the data
-        // directory.
+        // Retry, because an io_uring instance briefly outlives its process and keeps the socket in
+        // the data directory open.
         until("nobody uses the disk", || run(Command::new("umount").arg(self.data())).is_ok());
         // Exit code 1: errors were found and corrected, as expected.
         let checked = Command::new("e2fsck").arg("-fp").arg(image(&self.data())).output();

@@ -9,7 +9,7 @@ use nacre_testkit::server::Server;
 const DISK_BYTES: u64 = 64 << 20;
 
 #[test]
-fn a_file_system_turned_read_only_latches_until_a_restart() {
+fn read_only_file_system_rejects_writes_until_repair_and_restart() {
     let Some(mount) = Mount::disk(DISK_BYTES) else { return };
     let settings = ["-D", "nacre.store.reserve-bytes=1000000"];
     let mut server = Server::start_in(mount.home(), &settings, &[]);

@@ -10,7 +10,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// A data directory with the store of this version.
+/// Unpacks the stored fixture of `version` into a new data directory.
 fn unpack_store(version: &str) -> Directory {
     let home = Directory::new("released");
     let store = home.path().join("data/raft");
@@ -83,7 +83,8 @@ fn store_of_0_1_0_is_loaded() {
     assert_all_data(&server);
 }
 
-/// The store of 0.1.0 after its cluster version was raised and a state check was committed.
+/// The fixture is the store of 0.1.0 after its cluster version was raised and a state check was
+/// committed.
 #[test]
 fn a_store_of_cluster_version_2_is_loaded() {
     let home = unpack_store("cluster-version-2");
@@ -95,7 +96,7 @@ fn a_store_of_cluster_version_2_is_loaded() {
     );
 }
 
-/// One comment is in the checkpoint, and one only in the log.
+/// In the fixture, one config comment is in the checkpoint and one only in the log.
 #[test]
 fn a_store_with_comments_is_loaded() {
     let home = unpack_store("cluster-version-3");
@@ -107,7 +108,7 @@ fn a_store_with_comments_is_loaded() {
     assert_response_contains(&server, history, &["\"totalCount\":3"]);
 }
 
-/// One batch is in the checkpoint, and one only in the log.
+/// In the fixture, one batch is in the checkpoint and one only in the log.
 #[test]
 fn a_store_with_baselines_is_loaded() {
     let home = unpack_store("cluster-version-4");
@@ -141,7 +142,8 @@ fn saved_instances_are_listed_after_a_restart() {
     assert_response_contains(&server, &list_path("g@@kept"), &["10.0.0.2", "\"port\":81", "far"]);
 }
 
-/// A snapshot with the instances above, followed by two registrations and a deregistration.
+/// The fixture is a snapshot with the instances of `data/0.1.0`, followed by two registrations and
+/// a deregistration.
 #[test]
 fn an_instances_file_with_appended_changes_is_loaded() {
     let home = Directory::new("appended-instances");

@@ -1,7 +1,7 @@
-//! What clients do between two kills. Each writer has its own keys: a config, a persistent
-//! instance, and metadata that an administrator sets on another instance. All writers swap the
-//! values of shared keys (CAS), and create and remove new keys. Readers read all keys but the new
-//! ones.
+//! The client workload between two kills. Each writer has its own keys: a config, a persistent
+//! instance, and metadata that an administrator sets on another instance. All writers also swap the
+//! values of shared keys (CAS), and create and remove new keys. Readers read all keys except the
+//! new ones.
 
 use crate::crash::configs::{HEAVY, Outcome, connect, publish, query, remove};
 use crate::crash::history::{Operation, OperationKind, Timestamp, WriteOutcome};
@@ -17,10 +17,10 @@ pub const WRITERS: usize = 4;
 const READERS: usize = 2;
 /// Keys whose value every writer swaps (CAS).
 const SHARED: usize = 2;
-/// Configs that exist in all rounds: first the writers' own, then the shared ones.
+/// Number of configs that exist in all rounds: first one per writer, then the shared ones.
 const CONFIGS: usize = WRITERS + SHARED;
-/// All keys that exist in all rounds: those configs, then an instance and a metadata key of each
-/// writer.
+/// Number of keys that exist in all rounds: the [`CONFIGS`], then an instance key and a metadata
+/// key per writer.
 pub const KEYS: usize = CONFIGS + 2 * WRITERS;
 
 pub fn key_name(key: usize) -> String {
@@ -104,7 +104,7 @@ pub struct Round {
 }
 
 impl Round {
-    /// `number` is part of the names of the round's new keys.
+    /// Starts the writers and readers. The round's `number` is used in the names of its new keys.
     pub fn begin(context: &'static Context, number: u64, random: &mut Random) -> Self {
         context.stopped.store(false, Ordering::Release);
         let mut threads = Vec::new();
@@ -192,7 +192,8 @@ impl Writer {
         observations
     }
 
-    /// Returns whether the server still responds.
+    /// Writes a new value to `key` and records the operation. Returns whether the server still
+    /// responds.
     fn write(&self, seen: &mut Observations, key: usize, condition: Option<(u64, &str)>) -> bool {
         let number = self.context.next_number();
         let begin = self.context.now();

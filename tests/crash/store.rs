@@ -12,7 +12,7 @@ const CONTENT_BYTES: usize = 100_000;
 pub struct PublishedConfigs {
     content_bytes: usize,
     acknowledged: Vec<u64>,
-    /// Writes with an unknown result: they may be there or not.
+    /// Writes with an unknown outcome, which may or may not be stored.
     unknown: Vec<u64>,
 }
 

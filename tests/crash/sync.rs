@@ -1,5 +1,5 @@
-//! A failing fsync: its page may be lost, and a second fsync may falsely succeed. So nothing is
-//! written until a restart, which continues from what is on the disk.
+//! Tests of a failing fsync. Its pages may be lost and a second fsync may falsely succeed, so the
+//! server rejects writes until a restart, which recovers from the data on disk.
 
 use crate::crash::configs::{FAILED, Outcome, connect, metric, until};
 use crate::crash::mount::Mount;
@@ -12,7 +12,7 @@ use std::fs;
 const DISK_BYTES: u64 = 64 << 20;
 
 #[test]
-fn a_failed_fsync_latches_until_a_restart() {
+fn failed_fsync_rejects_writes_until_a_restart() {
     let home = Directory::new("sync");
     let Some(library) = shim::build(home.path(), "sync_fault.c") else { return };
     let fault = home.path().join("fault");

@@ -111,7 +111,7 @@ pub fn a_restore_revokes_no_user(engine: &mut Engine) {
         Kind::MariaDb => ("SELECT NOW()", "LIKE saved"),
         _ => ("SELECT 1 WHERE FALSE", "(LIKE saved INCLUDING ALL)"),
     };
-    // MariaDB has the creation time of a table in whole seconds.
+    // Wait for the next second, because MariaDB records a table's creation time in whole seconds.
     let created = engine.sql(clock);
     until("the next second", || created.is_empty() || engine.sql(clock) != created);
     for table in ["permissions", "roles", "users"] {

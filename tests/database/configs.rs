@@ -157,7 +157,7 @@ pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     assert!(rules[0].contains("\"type\":\"tagv2\"") && rules[0].contains("1.1.0"), "{rules:?}");
     assert_eq!(call(&node, "DELETE", target, "").status, 200);
     wait_for(&node, "c", Some("formal"));
-    // The name has 5 characters before its suffix.
+    // The gray name is `local` (5 characters) plus the suffix.
     for (suffix, value, status) in [(45, 64_990, 200), (46, 1, 400), (0, 65_500, 400)] {
         let target = format!("{target}{}", "n".repeat(suffix));
         let form = format!("content=x&grayVersion=1.0.0&grayRuleExp=a%3D{}", "b".repeat(value));
@@ -214,7 +214,7 @@ pub fn history_is_read_from_the_table(engine: &mut Engine) {
     let target = format!("/nacos/v1/cs/history?dataId=c&group=g&nid={nid}");
     let row = call(&node, "GET", &target, "").json();
     assert_eq!(row["content"], "two", "what the last publish replaced: {row}");
-    // Rolled back by publishing it again.
+    // Roll back by publishing the old content again.
     publish_ok(&node, "c", row["content"].as_str().expect("a content"));
     assert_eq!(content(&node, "c").as_deref(), Some("two"));
 }
@@ -223,7 +223,7 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
     let node = node(engine, &[]);
     engine.sql("ALTER TABLE config_info ADD CONSTRAINT own CHECK (app_name <> 'forbidden')");
     assert_eq!(publish(&node, "c", "one", "&appName=forbidden").text(), "false");
-    // The 1.x API returns no further detail.
+    // The 1.x API returns only `false`, so check the reason through the 3.x API.
     let rejected = |name: &str, rest: &str| {
         let form = format!("dataId={name}&groupName=g&{rest}");
         let response = call(&node, "POST", "/nacos/v3/admin/cs/config", &form);
@@ -234,11 +234,11 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
     assert_eq!(content(&node, "c"), None);
     publish_ok(&node, "c", "%F0%9F%90%9A");
     assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
-    // Names differ in case.
+    // Data IDs that differ only in case are distinct configs.
     publish_ok(&node, "C", "other");
     assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
     if engine.kind() == Kind::MariaDb {
-        // The column definition of Nacos' own schema file.
+        // Switch to the column definition of Nacos' own schema file, which cannot store emoji.
         engine.sql(
             "DELETE FROM config_info; ALTER TABLE config_info MODIFY content longtext \
                     CHARACTER SET utf8 COLLATE utf8_bin NOT NULL",
@@ -248,7 +248,7 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
 }
 
 pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
-    // Columns that were not given are NULL, and a long content is one row.
+    // Insert rows as Java does: omitted columns are NULL, and a long content takes a single row.
     let add = |name: &str, content: &str| {
         engine.sql(&format!(
             "INSERT INTO config_info (data_id, group_id, tenant_id, content, app_name, md5, \
@@ -264,7 +264,7 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
     assert_eq!(content(&node, "long").map(|text| text.len()), Some(LONG));
     let details = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
     assert_eq!(call(&node, "GET", details, "").json()["type"], "text");
-    // Deleted and recreated between two polls, so the row has a new ID.
+    // Delete and recreate the config between two polls, so that its row has a new ID.
     for round in 0..20 {
         engine.sql("DELETE FROM config_info WHERE data_id = 'bare'");
         add("bare", &format!("'again {round}'"));

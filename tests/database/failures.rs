@@ -77,9 +77,8 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
     }
 }
 
-/// With two databases, the writable one is used.
 #[test]
-fn the_writable_database_is_found() {
+fn node_uses_the_writable_database_and_follows_a_failover() {
     let (Some(one), Some(other)) = (Engine::start(Kind::MariaDb), Engine::start(Kind::MariaDb))
     else {
         return;

@@ -1,4 +1,4 @@
-//! Databases that are registered as instances, and checked by a command.
+//! Tests of the MySQL health check for databases that are registered as instances.
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};

@@ -5,7 +5,7 @@ use crate::database::{nacos, with_tables};
 use nacre_testkit::database::Kind;
 
 #[test]
-fn every_form_of_tz_is_accepted() {
+fn every_form_of_the_tz_variable_is_accepted() {
     with_tables(Kind::PostgreSql, |engine| {
         for (zone, hours) in [
             (":/etc/localtime", None),
@@ -28,7 +28,8 @@ fn every_form_of_tz_is_accepted() {
     });
 }
 
-/// A transaction pooler passes the server's connection to another client after each transaction.
+/// A transaction pooler hands the server connection to another client after each transaction, so no
+/// session state may remain.
 #[test]
 fn no_setting_or_prepared_statement_outlasts_a_transaction() {
     with_tables(Kind::PostgreSql, |engine| {

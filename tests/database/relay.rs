@@ -17,7 +17,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// The relay's threads run until the test process exits.
+    /// Starts a relay on a free port. Its threads run until the test process exits.
     pub fn start(engine: &Engine, rewrite: Rewrite) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind the relay");
         let port = listener.local_addr().expect("its address").port();

@@ -47,7 +47,7 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
     node.terminate();
     assert_eq!(engine.dump(), before);
 
-    // Nor does polling change them.
+    // Polling does not change the tables either.
     let tables = ["config_info", "config_info_gray", "config_tags_relation", "his_config_info"];
     let rows = || tables.map(|table| engine.sql(&format!("SELECT * FROM {table}")));
     let before = rows();
@@ -228,7 +228,7 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     until("gray releases work again", || {
         publish_with(&node, "betaIps: 127.0.0.1", "dataId=c1&content=gray").text() == "true"
     });
-    // History continues with numbers that were seen before.
+    // After the restore, the history table reuses IDs that the node has already seen.
     nacos::remove(engine, "", "c2");
     wait_for(&node, "c2", None);
     remove(&node, "c2");

@@ -19,7 +19,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
     thread::scope(|scope| {
         let lock = engine.hold(LOCK_ROW);
         let waiting = scope.spawn(|| publish_ok(&long_timeout, "locked", "after"));
-        // Takes its whole timeout, so the other write is blocked by then.
+        // This write takes its whole timeout, so the other write is blocked by the time it returns.
         let rejected = publish(&short_timeout, "locked", "never", "");
         assert_eq!(rejected.status, 503, "{}", rejected.text());
         publish_ok(&long_timeout, "other", "ours");
@@ -72,7 +72,8 @@ pub fn an_sql_edit_moves_no_listener_backwards(engine: &mut Engine) {
          SELECT CONCAT(a.i, '-', b.i), 'g', 'dev', 'x' FROM n a, n b",
     );
     let node = node(engine, &[]);
-    // The client has seen each edit on another node. `c1` makes the node respond.
+    // Simulate a client that has seen each edit on another node. The stale MD5 of `c1` makes the
+    // node respond immediately.
     let listen = |md5: &str| {
         let form = format!("Listening-Configs=c0%02g%02{md5}%01c1%02g%02{}%01", nacos::md5("x"));
         let lines =
@@ -124,7 +125,7 @@ pub fn logins_work_after_a_late_database(engine: &mut Engine) {
 
 /// Since MariaDB 12, `read_only` is an enum instead of a number.
 #[test]
-fn read_only_may_be_an_enum() {
+fn read_only_variable_is_understood_as_an_enum() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
         for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
             let relay = Relay::start(engine, Some(("@@global.read_only", word)));

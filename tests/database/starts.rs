@@ -15,7 +15,8 @@ pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
     node.log_tail()
 }
 
-/// All rows are on one page, which one statement reads.
+/// Checks the peak memory at startup when all rows fit on one page, so that a single statement
+/// reads them.
 pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
     const ROWS: u64 = 60;
     const BYTES: u64 = 2_000_000;

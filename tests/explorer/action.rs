@@ -27,13 +27,13 @@ pub enum Fault {
     /// The packets from the first node to the second are lost.
     CutDirection(usize, usize),
     Blocked(Rule),
-    /// A rule, and the same for the connections that are opened in the opposite direction.
+    /// Applies the rule, and its reverse to connections that are opened in the opposite direction.
     BlockedBothWays(Rule),
     /// The node can open connections, but receives none.
     Firewalled(usize),
     Disk(usize, DiskFault),
     Down(usize),
-    /// SIGSTOP.
+    /// The node's process is suspended with SIGSTOP.
     Paused(usize),
 }
 
@@ -59,7 +59,7 @@ pub enum Action {
     ChangeAddress(usize),
     /// Copies the data directory of a stopped node.
     TakeSnapshot(usize),
-    /// Replaces the data directory of a stopped node with that copy.
+    /// Replaces the data directory of a stopped node with the copy from `TakeSnapshot`.
     ApplySnapshot(usize),
     Backup(usize),
     Restore(usize),
@@ -79,13 +79,13 @@ pub enum Action {
 
     // Faults.
     Inject(Fault),
-    /// Ends all faults, and restarts the nodes that they stopped or latched.
+    /// Ends all faults, and restarts the nodes that a fault has stopped or whose store has failed.
     Heal,
     /// Injects network faults, checks what each node serves while they last, and heals them.
     Observe(Vec<Fault>),
     /// Stops running nodes and starts them again with the same settings.
     Interrupt(Victim, Stop),
-    /// Sets a node's wall clock this many seconds off the true time, whether it runs or not.
+    /// Offsets a node's wall clock by this many seconds, whether or not the node is running.
     ShiftClock(usize, i64),
     SleepMs(u64),
 

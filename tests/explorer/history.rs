@@ -16,7 +16,7 @@ pub const DATA_ID: &str = "history";
 pub const FIRST: &str = "first.";
 const INTERVAL: Duration = Duration::from_millis(300);
 
-/// What the checks know about a node.
+/// The checker's expectations for one node.
 #[derive(Default)]
 struct Expectation {
     /// Incremented at each start. An observation that spans a restart is ignored.
@@ -123,7 +123,7 @@ impl Writers {
         self.history.lock().expect("no writer has panicked")
     }
 
-    /// Starts the writer of a node that has been started, in place of its previous one.
+    /// Starts a writer for a newly started node, replacing the node's previous writer.
     pub fn start(&mut self, node: usize, endpoint: Endpoint) {
         self.stop(node);
         self.history().update(node);
@@ -177,7 +177,7 @@ fn read_and_append(history: &Mutex<History>, node: usize, endpoint: &Endpoint) {
 }
 
 #[test]
-fn a_stale_read_is_accepted_and_a_fork_is_not() {
+fn history_check_accepts_stale_reads_and_rejects_forks() {
     let mut history = History::default();
     for content in ["first.1.", "first.1.3.", "first.", ""] {
         assert!(history.observe(0, content).is_ok(), "{content}");

@@ -24,15 +24,15 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const PAUSE_MS_MAX: u64 = 150;
 
-/// What a client has learned about one committed grant.
+/// A committed grant, as observed by its client.
 #[derive(Debug, Clone)]
 struct Grant {
     owner: String,
     token: u64,
-    /// The lock was granted before this.
+    /// Time at which the client received the grant.
     received_at: Instant,
-    /// No later grant is allowed before this: the end of the lease, counted from the last
-    /// successful request, or the moment the release was sent if that is earlier.
+    /// Earliest time at which the next grant is allowed: the end of the lease, counted from the
+    /// last successful request, or the time at which the release was sent if that is earlier.
     held_until: Instant,
 }
 
@@ -42,7 +42,7 @@ pub struct LockHistory {
     pub servers: Vec<SocketAddr>,
     /// The grants of the current cluster.
     grants: Vec<Grant>,
-    /// Counts recoveries and restores.
+    /// The cluster generation, incremented by each recovery or restore.
     cluster: u64,
     pub granted: u64,
     pub last_error: String,
@@ -57,7 +57,7 @@ impl LockHistory {
         self.cluster += 1;
     }
 
-    /// Grants may be recorded in any order.
+    /// Records a grant and checks it against all others. Grants may be recorded in any order.
     fn record(&mut self, grant: Grant) -> Result<(), Violation> {
         self.grants.iter().try_for_each(|other| check_pair(other, &grant))?;
         self.grants.push(grant);
@@ -80,7 +80,7 @@ fn check_pair(a: &Grant, b: &Grant) -> Result<(), Violation> {
     Err(Invariant::MutualExclusion.violated(format!("{low} and {high}, but {problem}")))
 }
 
-/// The clients run until this is dropped.
+/// Handle to the lock clients, which run until it is dropped.
 #[derive(Default)]
 pub struct Contenders(Arc<Mutex<LockHistory>>);
 

@@ -19,25 +19,28 @@ pub const SETTINGS: [&str; 2] = [
     "nacos.naming.clean.expired-metadata.expired-time=3000",
     "nacos.naming.clean.expired-metadata.interval=500",
 ];
-/// Exceeds every bound below, and the 15 s for which a departed node's instances are retained.
+/// Duration of each fault. It exceeds every bound below, and the 15 s for which a departed node's
+/// instances are retained.
 pub const FAULT_DURATION: Duration = Duration::from_secs(26);
 /// Added to each documented bound, for a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
-/// 10 s after the node has noticed that a link is down.
+/// Maximum time that a node with incomplete lists may stay ready: 10 s, plus the time to notice
+/// that a link is down.
 const INCOMPLETE_MAX: Duration = Duration::from_secs(13);
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// A node that was isolated retains everything for this time after it has reconnected.
 const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(18);
 /// A node has a quorum if it has acknowledged a write this recently.
 const QUORUM_WINDOW: Duration = Duration::from_secs(3);
-/// By then a node has either applied a write or noticed that it lacks a quorum.
+/// Delay between the config update and the listener check. By then a node has either applied the
+/// write or noticed that it lacks a quorum.
 const LISTEN_DELAY: Duration = Duration::from_secs(6);
 const CONFIG_NOT_FOUND: i64 = 300;
 
 /// The ports of the healthy and enabled instances that a ready node lists.
 struct View {
-    /// Position among the members.
+    /// The node's index in the member list.
     member: usize,
     has_quorum: bool,
     lists: [BTreeSet<u16>; Service::ALL.len()],
@@ -60,7 +63,7 @@ pub struct Observer {
     workload: Workload,
     listeners: Vec<Option<Client>>,
     incomplete_since: Vec<Option<Instant>>,
-    /// The nodes that the fault isolates only until they have reconnected.
+    /// Nodes that the fault isolates only briefly, because they can reconnect.
     pub reconnecting: Vec<usize>,
     /// The longest time for which no majority acknowledged writes.
     pub write_outage: Duration,
@@ -87,7 +90,7 @@ impl Observer {
         self.workload.prepare()
     }
 
-    /// Call this right after the fault has begun.
+    /// Starts the workload's changes during the fault. Call it right after the fault has begun.
     pub fn begin(&mut self) -> Result<(), String> {
         self.workload.begin()
     }
@@ -125,7 +128,8 @@ impl Observer {
         Ok(())
     }
 
-    /// `None` unless the node is ready before and after it is read.
+    /// Reads a member's instance lists. Returns `None` unless the member is ready both before and
+    /// after.
     fn view(&self, member: usize) -> Option<View> {
         let server = &self.workload.requests.servers[member];
         let acknowledged_at = self.workload.requests.progress().acknowledged_at[member];
@@ -217,7 +221,8 @@ impl Observer {
         }
     }
 
-    /// Listens like a client that has moved to this node with the contents that the quorum has.
+    /// Checks that a listener that moves to this member with the quorum's latest content is not
+    /// rolled back.
     fn check_listener(&mut self, member: usize) {
         let update = self.workload.requests.progress().update.clone();
         let Some((_, md5)) = update.filter(|(at, _)| at.elapsed() > LISTEN_DELAY) else { return };

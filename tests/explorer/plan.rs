@@ -1,8 +1,8 @@
 //! Turns a seed into a list of actions, without any I/O.
 //!
-//! A plan stays within what Raft survives. Crashes, cuts and disk faults may hit any nodes,
-//! because they end. Data is destroyed on one member at a time, with a healthy cluster in between,
-//! unless a disaster recovery runbook follows.
+//! A plan contains only faults that Raft can survive. Crashes, link cuts and disk faults may hit
+//! any nodes, because they are temporary. Data is destroyed on only one member at a time, with a
+//! healthy cluster in between, unless a disaster recovery runbook follows.
 
 mod partial;
 
@@ -22,7 +22,7 @@ const CLOCK_SHIFTS_S: [i64; 7] = [0, -5, 5, -90, 90, -3_600, 3_600];
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// Nodes at the bootstrap.
+    /// Number of nodes at bootstrap.
     pub size: usize,
     pub upgrades: bool,
     pub has_partial_faults: bool,
@@ -44,7 +44,8 @@ impl Plan {
         for index in 0..operations.saturating_sub(upgrades.into()) {
             generator.operation(index);
         }
-        // A clock that was ahead weakens the check of `lastRefTime`.
+        // Skew the clocks in only half of the partial-fault plans, because a clock that was ahead
+        // weakens the `lastRefTime` check.
         if !has_partial_faults || generator.one_in(2) {
             generator.skew_clocks(size);
         }
@@ -60,7 +61,7 @@ struct Generator {
     has_partial_faults: bool,
     /// The membership once the current operation has completed.
     members: Vec<usize>,
-    /// Nodes created so far.
+    /// Number of nodes created so far.
     nodes: usize,
     actions: Vec<Action>,
 }
@@ -103,8 +104,8 @@ impl Generator {
         SleepMs(self.random.below(max_ms))
     }
 
-    /// Faults of any node in `nodes`. Only `bystanders`, which the operation neither starts nor
-    /// stops, may be down or paused.
+    /// Picks random faults for a node in `nodes`. Only `bystanders`, which the operation neither
+    /// starts nor stops, may be taken down or paused.
     fn faults(&mut self, nodes: &[usize], bystanders: &[usize]) -> Vec<Fault> {
         let at = self.below(nodes.len());
         let (node, peer) = (nodes[at], nodes[(at + 1) % nodes.len()]);
@@ -165,7 +166,7 @@ impl Generator {
                 2..5 if !subjects.is_empty() => Victim::Node(self.pick(&subjects)),
                 _ => Victim::Node(self.pick(&members)),
             };
-            // Most of an operation's work follows its last step.
+            // Favour the end, because most of an operation's work happens after its last step.
             let at = if self.one_in(2) { steps.len() } else { 1 + self.below(steps.len()) };
             let interruption = [self.sleep(900), Interrupt(victim, self.stop_mode())];
             steps.splice(at..at, interruption);
@@ -263,7 +264,8 @@ impl Generator {
         self.converge();
     }
 
-    /// No faults are injected, because the old binary does not survive them.
+    /// Emits a rolling upgrade. No faults are injected, because the old binary does not survive
+    /// them.
     fn upgrade(&mut self) {
         self.push([Begin("upgrade")]);
         let order = self.shuffled();
@@ -303,7 +305,8 @@ impl Generator {
         self.disturb(steps, &others);
     }
 
-    /// An operator's mistake, followed by the runbook for a damaged member.
+    /// Emits an operator's mistake (restoring one member from a backup), followed by the runbook
+    /// for a damaged member.
     fn restore_member(&mut self) {
         let (node, others) = self.pick_member();
         let stop = self.stop(node);
@@ -327,7 +330,8 @@ impl Generator {
         }
     }
 
-    /// The original stays reachable; otherwise the clone would be a member that has moved.
+    /// Starts a node from a copy of a member's directory. The original stays reachable; otherwise
+    /// the clone would count as that member at a new address.
     fn clone_member(&mut self) {
         let (node, mut list) = self.pick_member();
         let (clone, stop) = (self.provision(), self.stop(node));

@@ -35,7 +35,8 @@ pub struct Registry {
     pub is_checked: bool,
     /// Whether a fault may keep a new registration from reaching all nodes.
     pub has_fault: bool,
-    /// When each provider was last known to be registered, while there was no fault.
+    /// For each provider, the last time that it was known to be registered while there was no
+    /// fault.
     registered_at: [Option<Instant>; PROVIDERS],
     pub lists: u64,
     pub violation: Option<Violation>,
@@ -62,7 +63,7 @@ impl Registry {
 #[derive(Clone, Default)]
 struct SharedRegistry(Arc<Mutex<Registry>>);
 
-/// The clients run until this is dropped.
+/// Handle to the providers and subscribers, which run until it is dropped.
 #[derive(Default)]
 pub struct Clients(SharedRegistry);
 
@@ -182,7 +183,8 @@ impl SharedRegistry {
 }
 
 fn connect(server: &Endpoint) -> Option<Client> {
-    // A `Client` allocates megabytes before it connects, too much for each refused attempt.
+    // Probe the port first, because a `Client` allocates megabytes before it connects, which is too
+    // costly for each refused attempt.
     TcpStream::connect(server.grpc()).ok()?;
     Client::connect(server.grpc(), Profile::default()).ok()
 }

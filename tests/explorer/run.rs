@@ -23,7 +23,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// A node with a faulty disk gets SIGKILL this long after SIGTERM, as from a service manager.
 const FAULTY_STOP_TIMEOUT: Duration = Duration::from_secs(2);
-/// About half a second on a slow link.
+/// Size of a config that takes about half a second to send on a slow link.
 const LARGE_CONFIG_BYTES: usize = 600 << 10;
 
 type Outcome<T = ()> = Result<T, Violation>;
@@ -35,7 +35,7 @@ pub struct Run {
     clients: Clients,
     contenders: Contenders,
     pub bed: Testbed,
-    /// `None` until the current cluster has converged for the first time.
+    /// The ID of the current cluster; `None` until it has converged for the first time.
     cluster_id: Option<String>,
     earlier_cluster_ids: Vec<String>,
     /// The membership at the last convergence.
@@ -91,7 +91,7 @@ impl Run {
         }
     }
 
-    /// Returns a summary of the run.
+    /// Executes the actions and returns a summary of the run.
     pub fn execute(&mut self, actions: &[Action]) -> Outcome<String> {
         let mut operations = Vec::new();
         let mut grants = 0;
@@ -282,7 +282,8 @@ impl Run {
         self.request = Some(command.spawn().expect("run nacre cluster"));
     }
 
-    /// An operator repeats a command whose result was lost, so every command must be idempotent.
+    /// Repeats a membership command until it succeeds or has taken effect, as an operator would
+    /// after losing its result. Every command must therefore be idempotent.
     fn ensure(&mut self, via: usize, change: Change) -> Outcome {
         self.wait(Invariant::Availability, |run| {
             if let Some(request) = &mut run.request {
@@ -321,7 +322,7 @@ impl Run {
                 (status, body) => Err(format!("the loader API responds {status}: {body}")),
             }
         })?;
-        // Covers the time until the providers have registered again.
+        // Wait until the providers have registered again.
         self.sleep(Duration::from_millis(3_500))
     }
 

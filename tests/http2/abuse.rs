@@ -1,5 +1,5 @@
-//! Floods and slow peers: each connection ends with a GOAWAY and a counter for the reason, and
-//! takes little memory.
+//! Tests of floods and slow peers: each such connection uses little memory, is closed with a
+//! GOAWAY, and is counted by reason.
 
 use super::support::*;
 use nacre_transport::grpc::Reason;
@@ -28,7 +28,7 @@ fn rapid_reset_closes_the_connection() {
 }
 
 #[test]
-fn slow_cancellations_are_allowed() {
+fn cancellations_at_a_low_rate_are_allowed() {
     let mut wire = TestConnection::new();
     for number in 0..20_000u32 {
         wire.now_ms += 20;
@@ -42,7 +42,7 @@ fn slow_cancellations_are_allowed() {
 }
 
 #[test]
-fn made_you_reset_closes_the_connection() {
+fn flood_of_provoked_resets_closes_the_connection() {
     let provocations: [fn(u32) -> Vec<u8>; 6] = [
         |stream| [call(stream, "/unary"), window_update(stream, 0)].concat(),
         |stream| [call(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
@@ -64,7 +64,7 @@ fn made_you_reset_closes_the_connection() {
 }
 
 #[test]
-fn provoked_resets_cancel_the_work() {
+fn provoked_reset_cancels_the_call_in_the_service() {
     let mut wire = TestConnection::new();
     wire.send([unary(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
     assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
@@ -158,7 +158,7 @@ fn ping_and_settings_floods_close_the_connection() {
 
 #[test]
 fn one_ping_per_push_is_allowed() {
-    // This is what the bandwidth estimator of grpc-go does on a busy stream.
+    // grpc-go's bandwidth estimator sends one PING per message on a busy stream.
     let mut wire = TestConnection::new();
     wire.send([call(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat());
     for _ in 0..20_000 {

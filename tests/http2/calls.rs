@@ -1,4 +1,4 @@
-//! gRPC calls as frames on the wire.
+//! Frame-level tests of gRPC calls.
 
 use super::support::*;
 use nacre_transport::grpc::{Outcome, Status};
@@ -53,7 +53,7 @@ fn later_responses_use_indexed_headers_and_trailers() {
 }
 
 #[test]
-fn a_small_peer_table_is_not_used() {
+fn responses_avoid_the_hpack_table_if_the_peers_is_too_small() {
     let mut wire = TestConnection::new();
     wire.send(setting(1, 100));
     for stream in [1, 3] {
@@ -263,7 +263,7 @@ fn invalid_message_framing_returns_internal() {
         assert!(frames[0].contains("grpc-status=13") && frames[0].contains(expected), "{frames:?}");
         assert_eq!((wire.codec.counters.requests_malformed, wire.connection.streams()), (1, 0));
         assert!(wire.take_events().is_empty());
-        // The same body, one byte per frame.
+        // Send the same body again, one byte per frame.
         wire.send(call(3, "/unary"));
         for byte in body {
             wire.send(frame(DATA, 0, 3, &[*byte]));
@@ -309,7 +309,7 @@ fn gzip_requests_are_inflated_within_the_message_limit() {
 }
 
 #[test]
-fn other_encodings_are_unimplemented() {
+fn unsupported_grpc_encoding_returns_unimplemented() {
     let mut wire = TestConnection::new();
     wire.send(call_with(1, "/unary", &[("grpc-encoding", "zstd")]));
     let frames = wire.take_frames();

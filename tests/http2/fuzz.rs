@@ -148,7 +148,7 @@ fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
 }
 
 #[test]
-fn random_frames_are_independent_of_chunking() {
+fn result_for_random_frames_is_independent_of_chunking() {
     run_fuzz("frames", |random| {
         let mut bytes = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
         let mut open = 1;
@@ -160,7 +160,7 @@ fn random_frames_are_independent_of_chunking() {
 }
 
 #[test]
-fn corrupted_captures_are_independent_of_chunking() {
+fn result_for_corrupted_captures_is_independent_of_chunking() {
     let captures = [
         include_str!("data/java-nacos-client-3.1.1.hex"),
         include_str!("data/go-nacos-sdk-2.3.2.hex"),
@@ -260,7 +260,7 @@ fn grpc_messages_survive_any_framing() {
         let seen: Vec<Vec<u8>> = wire.service.messages.drain(..).map(|entry| entry.2).collect();
         assert_eq!(seen, expected);
         assert_eq!(wire.take_events().pop().unwrap(), "half-closed 1");
-        // Random bytes as a body.
+        // Also send random bytes as a request body.
         let body = random_bytes(random, 60);
         wire.send([call(3, "/unary"), frame(DATA, END_STREAM, 3, &body)].concat());
         wire.reply(3, b"x");

@@ -14,7 +14,7 @@ fn bytes(hex: &str) -> Vec<u8> {
         .collect()
 }
 
-/// Kind, flags, stream and payload.
+/// A frame as (kind, flags, stream, payload).
 type Frame = (u8, u8, u32, Vec<u8>);
 
 /// HEADERS and DATA frames, sorted by stream.

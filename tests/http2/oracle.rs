@@ -1,4 +1,4 @@
-//! The `h2` crate as client: each implementation must read what the other writes.
+//! Interoperability tests with the `h2` crate as the client.
 
 use bytes::Bytes;
 use h2::client;
@@ -165,7 +165,7 @@ async fn serve_echo(mut io: DuplexStream) {
             out.clear();
             connection.set_backlog(0, &mut codec, &mut out);
             if out.is_empty() {
-                break; // Waits for flow-control credit.
+                break; // The remaining output waits for flow-control credit.
             }
         }
     }

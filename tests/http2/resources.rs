@@ -4,10 +4,12 @@ use super::support::{END_HEADERS, HEADERS, RecordingService, frame, last_message
 use nacre_transport::grpc::{Codec, Connection, Kind, Message};
 use nacre_transport::http2::hpack::encode;
 
-/// Bytes of one idle connection with an open stream: the struct and its heap. Java's connection
-/// takes 320; Go's has seven more deadlines in its HPACK table.
+/// Maximum memory of an idle connection with an open stream: the struct and its heap. A Java
+/// client's connection takes 320 bytes; a Go client's has seven more `grpc-timeout` entries in its
+/// HPACK table.
 const IDLE_BYTES_MAX: usize = 352;
-/// The limit for a long-lived Go client, whose HPACK table is full of deadlines.
+/// Maximum memory of a long-lived Go client's connection, whose HPACK table is full of
+/// `grpc-timeout` entries.
 const IDLE_FULL_TABLE_BYTES_MAX: usize = 800;
 
 fn bytes(hex: &str) -> Vec<u8> {
@@ -59,7 +61,7 @@ fn idle_connection_with_an_open_stream_stays_small() {
 }
 
 #[test]
-fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
+fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     let mut wire = super::support::TestConnection::new();
     let mut atom_count = 0;
     for number in 0..500u32 {
@@ -76,7 +78,8 @@ fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
     wire.connection.shrink();
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
-    // The oldest entry that is still in the table: 77 entries of 12 + 9 + 32 bytes fit 4,096.
+    // Refer to the oldest entry still in the table: 77 entries of 12 + 9 + 32 bytes fit into 4,096
+    // bytes.
     let mut block = super::support::block(&super::support::head_fields("/unary"));
     block.push(0x80 | 127);
     block.push(61 + 77 - 127);

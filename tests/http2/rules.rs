@@ -7,8 +7,8 @@ fn literal_head(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
     frame(HEADERS, END_HEADERS | END_STREAM, stream, &block(fields))
 }
 
-/// The last frame sent after `bytes` on a connection with an open bidirectional stream 1 and a
-/// unary request 3 that has ended.
+/// Sends `bytes` on a connection with an open bidirectional stream 1 and a complete unary request
+/// on stream 3. Returns the server's last frame.
 fn response_to(bytes: &[u8]) -> String {
     let mut wire = TestConnection::new();
     wire.send([call(1, "/bidi"), unary(3, b"x")].concat());

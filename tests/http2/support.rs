@@ -57,24 +57,24 @@ pub fn head_fields(path: &str) -> Vec<(&str, &str)> {
     ]
 }
 
-/// HEADERS of a call.
+/// Builds the HEADERS frame that starts a gRPC call.
 pub fn call(stream: u32, path: &str) -> Vec<u8> {
     frame(HEADERS, END_HEADERS, stream, &block(&head_fields(path)))
 }
 
-/// HEADERS of a call with more fields.
+/// Like [`call`], with additional header fields.
 pub fn call_with(stream: u32, path: &str, more: &[(&str, &str)]) -> Vec<u8> {
     let mut fields = head_fields(path);
     fields.extend_from_slice(more);
     frame(HEADERS, END_HEADERS, stream, &block(&fields))
 }
 
-/// A message with its prefix.
+/// Adds the gRPC length prefix to a message.
 pub fn message(bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
 
-/// DATA with one message that ends the request.
+/// Builds a DATA frame with one message and END_STREAM.
 pub fn last_message(stream: u32, bytes: &[u8]) -> Vec<u8> {
     frame(DATA, END_STREAM, stream, &message(bytes))
 }
@@ -156,7 +156,7 @@ pub fn limits() -> Limits {
 }
 
 impl TestConnection {
-    /// A connection before the preface.
+    /// Creates a connection that has not received the client's preface yet.
     pub fn before_preface(limits: Limits) -> Self {
         let mut codec = Codec::new(limits);
         let mut out = Vec::new();
@@ -167,7 +167,7 @@ impl TestConnection {
         Self { codec, connection, service, out, now_ms, decoder }
     }
 
-    /// A connection after preface and settings of both sides.
+    /// Creates a connection that has completed the preface and the SETTINGS exchange.
     pub fn with_limits(limits: Limits) -> Self {
         let mut wire = Self::before_preface(limits);
         let hello = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, ACK, 0, &[])].concat();

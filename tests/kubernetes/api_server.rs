@@ -28,7 +28,8 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// `None` if it cannot be installed here; the calling test is then skipped.
+    /// Returns the shared API server, starting it on first use. Returns `None` and skips the
+    /// calling test if it cannot be installed.
     pub fn shared() -> Option<&'static Self> {
         static SHARED: OnceLock<Result<ApiServer, String>> = OnceLock::new();
         SHARED
@@ -72,7 +73,7 @@ impl ApiServer {
 
     fn wait_for(&self, path: &str) {
         let started = Instant::now();
-        // The certificate is complete once the port is open.
+        // Wait for the port first: the certificate file is complete only once the port is open.
         let is_open = || std::net::TcpStream::connect(("127.0.0.1", self.port)).is_ok();
         while !(is_open() && self.send("GET", path, None).is_ok_and(|(status, _)| status == 200)) {
             let log = || fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
@@ -81,7 +82,8 @@ impl ApiServer {
         }
     }
 
-    /// Like the definitions of `nacos-controller`, these drop unknown status fields.
+    /// Creates the custom resource definitions. Like those of `nacos-controller`, they drop unknown
+    /// status fields.
     fn define_resources(&self) {
         let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
         let (text, list) =
@@ -169,7 +171,7 @@ impl ApiServer {
         assert_eq!(status, 201, "{path}: {body}");
     }
 
-    /// Discards the history, so that no watch of Services can resume.
+    /// Compacts etcd's history, so that no watch of Services can resume.
     pub fn compact(&self) {
         let (_, list) = self.request("GET", "/api/v1/services?limit=1", None);
         let output = Command::new(self.binaries.join("etcdctl"))

@@ -11,7 +11,7 @@ use std::process::Command;
 
 const APP: &str = "configmap.app";
 
-/// A node that syncs the ConfigMap `app`, by the resource `all`.
+/// A node that syncs the ConfigMap `app` through a `DynamicConfiguration` named `all`.
 struct SyncFixture {
     node: Server,
     kube: Namespace,
@@ -159,7 +159,8 @@ fn wiped_node_deletes_nothing_in_kubernetes() {
     assert_eq!((sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db")), before);
 }
 
-/// Changes all keys after `save`, then brings the old state back with `restore`.
+/// Saves the node's state, changes every key, restores the state, and asserts that no change is
+/// reverted in Kubernetes.
 fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path)) {
     let data = json!({"changed": "old", "deleted": "old"});
     let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
@@ -232,7 +233,7 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
 }
 
 #[test]
-fn another_resource_inherits_a_conflict() {
+fn overlapping_resource_inherits_an_existing_conflict() {
     let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "old"})) else { return };
     let copy = sync.node.home().join("copy");
     sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
@@ -258,7 +259,7 @@ fn another_resource_inherits_a_conflict() {
 }
 
 #[test]
-fn deleting_the_last_of_several_configs_pauses() {
+fn deleting_the_last_config_of_a_config_map_is_paused() {
     let Some(sync) = SyncFixture::start("", &json!({"a": "1", "b": "1"})) else { return };
     sync.remove("a");
     sync.wait_for("a", None);
@@ -268,7 +269,7 @@ fn deleting_the_last_of_several_configs_pauses() {
 }
 
 #[test]
-fn a_cluster_stops_when_another_takes_its_baseline_over() {
+fn cluster_stops_syncing_when_another_cluster_owns_the_baseline() {
     let Some(mut sync) = SyncFixture::start("", &json!({"a": "1"})) else { return };
     let first = std::mem::replace(&mut sync.node, sync.kube.start(&["resources=NS=prod"]));
     sync.wait_for("a", Some("1"));
@@ -325,7 +326,7 @@ fn mass_deletions_wait_for_confirmation() {
 }
 
 #[test]
-fn a_rejected_object_affects_only_itself() {
+fn rejected_object_does_not_block_syncing_of_others() {
     let Some(sync) = SyncFixture::start("preferCluster", &json!({"a": "1"})) else { return };
     sync.kube.add(CONFIGURATIONS, "broken", json!({"spec": {"strategy": {"syncDeletion": "yes"}}}));
     sync.kube.add(MAPS, "a-frozen", json!({"immutable": true, "data": {"a": "1"}}));

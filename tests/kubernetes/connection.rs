@@ -21,7 +21,7 @@ fn relayed(kube: &Namespace) -> Relay {
 #[test]
 fn objects_are_listed_again_after_a_lost_connection() {
     let Some(kube) = Namespace::create() else { return };
-    // They fill the first page of the list.
+    // These 500 Services fill the first page of the list response.
     for number in 0..500 {
         let spec = json!({"type": "ExternalName", "externalName": "example.test"});
         let service = json!({"metadata": {"labels": {"paged": "yes"}}, "spec": spec});
@@ -46,7 +46,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
     wait_for(port, "users", &["192.0.2.3"]);
     until("both kinds were listed again", || counter(port, LISTS) >= lists + 2);
     let lists = counter(port, LISTS);
-    // The event of this deletion is compacted away.
+    // Compaction discards the deletion events, so the node must list the objects again.
     relay.interrupt();
     kube.delete(SERVICES, "users");
     kube.delete(SERVICES, "a0");
@@ -60,7 +60,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
 }
 
 #[test]
-fn nothing_changes_during_an_outage() {
+fn imported_instances_are_kept_during_an_api_server_outage() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1", "192.0.2.2"]);
     let relay = relayed(&kube);
@@ -84,7 +84,7 @@ fn nothing_changes_during_an_outage() {
 }
 
 #[test]
-fn a_panic_fails_only_its_operation() {
+fn sync_recovers_after_a_panic() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
@@ -94,7 +94,7 @@ fn a_panic_fails_only_its_operation() {
 }
 
 #[test]
-fn a_forbidden_namespace_affects_only_itself() {
+fn forbidden_namespace_does_not_block_other_namespaces() {
     let (Some(kube), Some(other)) = (Namespace::create(), Namespace::create()) else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     other.add_service("users", &["192.0.2.2"]);

@@ -34,7 +34,7 @@ fn a_service_discovery_imports_services_and_reports_them() {
 }
 
 #[test]
-fn a_deleted_service_is_not_published_back() {
+fn deleted_imported_service_is_not_republished_to_kubernetes() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));

@@ -18,7 +18,7 @@ pub fn wait_for(port: u16, service: &str, ips: &[&str]) {
 }
 
 #[test]
-fn endpoints_are_instances_while_they_are_ready() {
+fn ready_endpoints_are_imported_as_instances() {
     let (Some(kube), Some(other)) = (Namespace::create(), Namespace::create()) else { return };
     kube.add_service("orders", &["192.0.2.1", "192.0.2.2!"]);
     other.add_service("orders", &["192.0.2.9"]);
@@ -115,7 +115,7 @@ fn a_service_without_a_selector_may_have_any_address_type() {
 }
 
 #[test]
-fn one_node_is_active_and_another_takes_over() {
+fn import_fails_over_when_the_active_node_dies() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     let settings = kube.settings(&IMPORT);
@@ -134,7 +134,7 @@ fn one_node_is_active_and_another_takes_over() {
 }
 
 #[test]
-fn instances_that_were_not_imported_stay() {
+fn import_keeps_instances_registered_by_clients() {
     let Some(kube) = Namespace::create() else { return };
     let node = kube.start(&IMPORT);
     let port = node.http_port();

@@ -34,7 +34,7 @@ impl Relay {
         Self { address, connections }
     }
 
-    /// Closes all connections, and new ones until [`Relay::resume`].
+    /// Closes all connections and drops new ones until [`Relay::resume`] is called.
     pub fn interrupt(&self) {
         for connection in self.connections.lock().unwrap().take().into_iter().flatten() {
             let _ = connection.shutdown(Shutdown::Both);

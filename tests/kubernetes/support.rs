@@ -36,7 +36,7 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// `None`: the test is skipped, see [`ApiServer::shared`].
+    /// Returns `None` if the test must be skipped; see [`ApiServer::shared`].
     pub fn create() -> Option<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let (api, number) = (ApiServer::shared()?, NEXT.fetch_add(1, Ordering::Relaxed));
@@ -64,7 +64,7 @@ impl Namespace {
         std::fs::rename(new, config).expect("replace the kubeconfig");
     }
 
-    /// Settings below `nacre.kubernetes`, in which `NS` stands for this namespace.
+    /// Prefixes the settings with `nacre.kubernetes.` and replaces `NS` with this namespace's name.
     pub fn settings(&self, settings: &[&str]) -> Vec<String> {
         let config = format!("config={}", self.directory.path().join("config").display());
         let all = settings.iter().map(|setting| setting.replace("NS", &self.name)).chain([config]);

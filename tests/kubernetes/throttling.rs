@@ -1,5 +1,5 @@
-//! Responses that an API server sends only under load. A plain HTTP proxy sends them, and forwards
-//! everything else to the real server.
+//! Tests of API server throttling and overload. A plain HTTP proxy injects the error responses and
+//! forwards all other requests to the real server.
 
 use crate::kubernetes::incoming::{IMPORT, wait_for};
 use crate::kubernetes::support::{Namespace, until, wait_for_alert, wait_for_log};
@@ -18,8 +18,8 @@ enum Reply {
     Never,
 }
 
-/// `reply` gets the number of the request for Services, and whether it is a watch. Other watches
-/// end immediately.
+/// Starts the proxy. `reply` decides the response to each request for Services, given its index and
+/// whether it is a watch. Forwarded watches end immediately.
 fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
     let (api, arrivals) = (kube.api, Arrivals::default());
     let (shared, mut held) = (arrivals.clone(), Vec::new());

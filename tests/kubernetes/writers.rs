@@ -35,7 +35,7 @@ impl Drop for Bridge {
 
 struct Run {
     node: Server,
-    /// The other side of the bridge.
+    /// The source server of the migration bridge.
     old: Server,
     kube: Namespace,
     random: Random,
@@ -47,7 +47,7 @@ struct Run {
     /// Configs that only their creator writes: the writer, the store, and whether they should
     /// exist.
     private: BTreeMap<String, (&'static str, Store, bool)>,
-    /// The shared config that a writer has read for its next step, and the content at that time.
+    /// Per writer: the shared config that it has read for its next step, and the content it saw.
     opened: BTreeMap<&'static str, (&'static str, String)>,
     /// The files in Git.
     repository: BTreeMap<String, String>,
@@ -148,7 +148,8 @@ impl Run {
 
     fn check(&self) {
         for id in SHARED {
-            // Read first: a line leaves another store only after it has reached the node.
+            // Read the stores before the history: a line is removed from another store only after
+            // it has reached the node.
             let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
             let versions = self.versions(id);
             for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {

@@ -1,4 +1,4 @@
-//! `nacre import` and the AI registry.
+//! Tests of how `nacre import` and `nacre bridge` copy the AI registry.
 
 use crate::moving::process;
 use crate::moving::recorded::MockNacos;
@@ -18,7 +18,7 @@ fn publish_prompt(server: &Server, version: &str) {
     post(server, &ai("prompt/submit"), &[prompt, ("version", version)]);
 }
 
-/// Long enough that the groups of its versions are named by a digest.
+/// A skill name so long that the config groups of its versions are named by a digest.
 const SKILL: &str = "review-with-a-name-that-is-too-long-for-a-hexadecimal-group";
 
 fn fill(server: &Server) {
@@ -128,7 +128,8 @@ fn differing_resource_is_skipped_entirely() {
     for policy in ["skip", "overwrite"] {
         assert!(assert_skipped(policy).contains("AI resources that were not imported: 4"));
     }
-    // Like Nacos, the source now has only Nacos' layout.
+    // Remove nacre's own records for MCP servers and agents, so that the source stores them as
+    // Nacos does.
     let records = configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
     let is_kept = |id: &str| id.starts_with("prompt.") || id.starts_with("skill.");
     records.filter(|[_, id, _]| !is_kept(id)).for_each(|config| remove_config(&old, &config));
@@ -151,7 +152,7 @@ fn differing_resource_is_skipped_entirely() {
 }
 
 #[test]
-fn a_private_server_is_never_public_during_an_import() {
+fn private_mcp_server_is_never_public_during_an_import() {
     let (old, new) = (Server::start(), Server::start());
     fill(&old);
     put(&old, &ai("mcp/scope"), &[("mcpName", "weather"), ("scope", "PRIVATE")]);
@@ -202,7 +203,7 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
     synchronize();
     assert_eq!(stored(&new), stored(&old));
 
-    // Only the record changes.
+    // These edits change only the prompt's record.
     put(&new, &ai("prompt/scope"), &[prompt, ("scope", "PRIVATE")]);
     delete(&new, &ai("prompt/draft"), &[prompt]);
     let expected = stored(&new);
@@ -231,7 +232,7 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
 }
 
 #[test]
-fn the_bridge_undoes_no_deletion_without_a_valid_baseline() {
+fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("bridge");
     fill(&old);
@@ -248,7 +249,8 @@ fn the_bridge_undoes_no_deletion_without_a_valid_baseline() {
     let text = reports("greeting: deleted on the new server before a baseline existed");
     assert!(text.contains("Travel Agent: deleted on the old server before"), "{text}");
 
-    // The baseline of a deletion, from before a restore of the old server.
+    // Write a baseline that records the deletion but has another cluster ID, as if the old server
+    // had since been restored.
     let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
     let write_baselines = |old: &str| {
         let fixture = include_str!("recorded/ai-resources.json");
@@ -258,13 +260,13 @@ fn the_bridge_undoes_no_deletion_without_a_valid_baseline() {
     write_baselines("\"1\"");
     reports("greeting: nacre was restored or replaced");
     assert_eq!([configs(&old), configs(&new)], before);
-    // Without a restore, the prompt was created again.
+    // If the cluster ID matches, there was no restore, so the prompt counts as re-created.
     write_baselines(&id(&old));
     reports("greeting: create on the new server");
 }
 
 #[test]
-fn no_projection_is_copied_while_its_scope_is_unknown() {
+fn ai_config_with_unknown_scope_is_not_copied() {
     let old = Server::start_with(&["-D", "nacos.extension.ai.enabled=false"]);
     let new = Server::start();
     let mirror = [("groupName", "nacos-ai-prompt"), ("dataId", "p.json"), ("content", "{}")];
@@ -311,8 +313,8 @@ fn a_private_resource_of_release_0_1_keeps_its_record() {
 }
 
 #[test]
-fn a_rejected_resource_leaves_nothing_behind() {
-    // The content fits, and the record does not.
+fn rejected_resource_leaves_no_partial_configs() {
+    // The size limit admits the prompt's content but not its record.
     let limits = ["-D", "isCapacityLimitCheck=true", "-D", "defaultMaxSize=200"];
     let (old, new) = (Server::start(), Server::start_with(&limits));
     publish_prompt(&old, "1.0.0");
@@ -322,7 +324,7 @@ fn a_rejected_resource_leaves_nothing_behind() {
 }
 
 #[test]
-fn the_index_of_http_clients_is_not_a_namespace() {
+fn http_client_index_is_not_imported_as_a_namespace() {
     let (old, new) = (Server::start(), Server::start());
     let mcp = json!({"name": "live", "protocol": "mcp-sse", "versionDetail": {"version": "1"}});
     let name = ("mcpName", "live");
@@ -334,7 +336,8 @@ fn the_index_of_http_clients_is_not_a_namespace() {
     assert!(text.contains(" (nacre ") && !text.contains("(Nacos "), "{text}");
 }
 
-/// Not a recording: the responses of Nacos 3.0, with AI lists in the format of 3.3.
+/// A hand-made mock of Nacos 3.3: the recorded responses of 3.0, plus AI lists in the format of
+/// 3.3.
 fn nacos_3_3(responses: &[(&str, u16, Value)]) -> MockNacos {
     let mut lines = include_str!("recorded/nacos-3.0.3.jsonl").replace("\"3.0.3\"", "\"3.3.0\"");
     let kinds = ["mcp", "agents", "prompt", "skills", "agentspecs"];
@@ -358,7 +361,8 @@ fn import_from(old: &MockNacos, new: &Server) -> (String, i32) {
     std::fs::write(&file, "secret").expect("write the password");
     let login = ["--user", "nacos", "--password-file", file.to_str().expect("a path")];
     let (text, exit) = import(&old.address, new, &login);
-    // The mock has no response for a write.
+    // The mock has no responses for writes, so this also asserts that the import wrote nothing to
+    // it.
     assert_eq!(old.unmatched.try_iter().next(), None, "{text}");
     (text, exit)
 }
@@ -396,7 +400,7 @@ fn resources_stored_only_in_nacos_tables_are_reported() {
 }
 
 #[test]
-fn a_private_server_of_nacos_keeps_its_scope_and_owner() {
+fn imported_private_mcp_server_keeps_its_scope_and_owner() {
     let index = json!({
         "name": "weather", "latestPublishedVersion": "1", "versionDetails": [{"version": "1"}],
     });
@@ -441,7 +445,7 @@ fn the_import_is_complete_once_the_reported_versions_are_published() {
 }
 
 #[test]
-fn the_bridge_keeps_the_endpoints_of_a_private_server_off_nacos() {
+fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
     let (old, new) = (Server::start(), Server::start());
     let nacos = process::Proxy::as_2_x(&old);
     let name = ("mcpName", "weather");

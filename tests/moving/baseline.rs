@@ -1,4 +1,4 @@
-//! What the bridge writes to either server, and what it does not overwrite.
+//! Tests of the bridge's config sync: baselines, conflicts and protection against overwrites.
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{
@@ -33,7 +33,7 @@ fn changes_sync_both_ways() {
 }
 
 #[test]
-fn changes_sync_both_ways_with_2_x() {
+fn changes_sync_both_ways_with_nacos_2_x() {
     let old = Server::start();
     check_configs_sync_both_ways(&old, &Proxy::as_2_x(&old).address());
 }
@@ -70,7 +70,7 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     until("it is counted", || bridge.file("metrics").contains("nacre_bridge_conflicts 1\n"));
     assert_eq!(bridge.resolve(&[]).1, 1);
 
-    // A request does not apply to content that the user has not seen.
+    // A resolution is rejected if the content changed after the user saw the conflict.
     publish(&old, "a", "changed again");
     until("a new id", || !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap()));
     assert_eq!(bridge.resolve(&["--keep", "new", conflict["id"].as_str().unwrap()]).1, 1);
@@ -177,7 +177,7 @@ fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
 }
 
 #[test]
-fn a_disk_snapshot_of_the_new_server_changes_nothing_on_the_old_one() {
+fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
     let (old, mut new) = (Server::start(), Server::start());
     publish(&old, "a", "1");
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
@@ -321,7 +321,7 @@ fn attributes_are_copied_and_never_erased() {
 }
 
 #[test]
-fn a_baseline_without_attributes_is_completed() {
+fn legacy_baseline_without_attributes_is_upgraded() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("given");
     let once =
@@ -362,7 +362,7 @@ fn a_shared_database_turns_config_copies_off() {
 }
 
 #[test]
-fn a_rejected_config_affects_only_itself() {
+fn rejected_config_does_not_block_other_copies() {
     let old = Server::start();
     let new = Server::start_with(&["-D", "maxContent=1024"]);
     publish(&old, "a-large", &"x".repeat(2_000));
@@ -373,7 +373,7 @@ fn a_rejected_config_affects_only_itself() {
 }
 
 #[test]
-fn the_bridge_logs_in_again() {
+fn bridge_logs_in_again_after_its_token_expires() {
     let expiry = "nacos.core.auth.plugin.nacos.token.expire.seconds=8";
     let mut old = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "-D", expiry]);
     let (new, file) = (Server::start(), create_administrator(&old));
@@ -381,7 +381,7 @@ fn the_bridge_logs_in_again() {
     let login = [("username", "nacos"), ("password", &*password)];
     let _bridge =
         Bridge::start_with(&old.address(), &new, &["--user", "nacos", "--password-file", &file]);
-    // A token that is younger than the bridge's expires while no login is possible.
+    // Obtain a token after the bridge did: once it has expired, so has the bridge's.
     let response = request(&old, "POST", "/v1/auth/users/login").form(&login).send_ok().json();
     let token = [("accessToken", response["accessToken"].as_str().expect("a token"))];
     old.kill();
@@ -401,7 +401,7 @@ fn encrypted_configs_keep_their_stored_form() {
         ["content", "md5", "encryptedDataKey"].map(|member| config[member].clone())
     };
     publish(&old, "cipher-aes-db", "one");
-    // As a Nacos without the encryption plugin stores it.
+    // Store a `cipher-` config as plaintext, as Nacos does without the encryption plugin.
     let plain = [("dataId", "cipher-aes-plain"), ("groupName", "G"), ("content", "text")];
     post_with(&old, "/v3/admin/cs/config", &plain, &[("nacre-verbatim", "true")]);
     let address = Proxy::as_2_x(&old).address();
@@ -418,7 +418,7 @@ fn encrypted_configs_keep_their_stored_form() {
 }
 
 #[test]
-fn the_first_format_of_the_baseline_is_read() {
+fn v1_baseline_file_is_readable() {
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "a", "1");
     publish(&old, "a", "2");

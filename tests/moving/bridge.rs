@@ -14,7 +14,7 @@ fn connect(server: &Server) -> Client {
     client
 }
 
-/// A client that publishes `10.0.0.1:PORT` as the service.
+/// Connects a client that registers `10.0.0.1:PORT` as an instance of the service.
 fn publisher(server: &Server, service: &str, port: u16) -> Client {
     let client = connect(server);
     let instance = client::instance("10.0.0.1", port, &[("zone", "a")]);
@@ -22,7 +22,8 @@ fn publisher(server: &Server, service: &str, port: u16) -> Client {
     client
 }
 
-/// The ports of the service's instances, which must have their own metadata.
+/// Returns the sorted ports of the service's instances. Asserts that each is healthy and has kept
+/// its metadata.
 fn ports(server: &Server, service: &str) -> Option<Vec<u64>> {
     let list = get(server, "/v1/ns/instance/list", &[("serviceName", service)])?;
     let list: Value = serde_json::from_str(&list).expect("JSON");
@@ -43,7 +44,7 @@ fn instances_are_mirrored_both_ways_until_removed() {
 }
 
 #[test]
-fn instances_are_mirrored_both_ways_with_2_x() {
+fn instances_are_mirrored_both_ways_with_nacos_2_x() {
     let old = Server::start();
     check_instances_are_mirrored(&old, &Proxy::as_2_x(&old).address());
 }
@@ -131,7 +132,7 @@ fn restarts_remove_no_instances_on_the_other_side() {
 }
 
 #[test]
-fn the_new_server_takes_over_the_old_address() {
+fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
     let (mut old, new) = (Server::start(), Server::start());
     let address = Proxy::new(&old);
     let mut bridge = Bridge::start(&address.address(), &new);
@@ -155,7 +156,7 @@ fn the_new_server_takes_over_the_old_address() {
 }
 
 #[test]
-fn a_restarted_bridge_finds_the_old_server_behind_a_repointed_name() {
+fn restarted_bridge_uses_saved_address_after_the_name_is_repointed() {
     let (old, new) = (Server::start(), Server::start());
     let name = Proxy::new(&new).address();
     let state = new.home().join("pinned");

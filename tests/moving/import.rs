@@ -116,7 +116,7 @@ fn existing_configs_are_kept_unless_overwrite_is_set() {
 }
 
 #[test]
-fn persistent_services_are_imported_with_their_checks() {
+fn persistent_services_are_imported_with_their_health_checks() {
     let (old, new) = (Server::start(), Server::start());
     let service = [("serviceName", "db"), ("groupName", "G")];
     let mut pairs = service.to_vec();
@@ -185,7 +185,7 @@ fn errors_name_the_bad_address_or_file() {
 }
 
 #[test]
-fn an_interrupted_replay_of_history_is_continued_and_never_bridged() {
+fn interrupted_history_import_resumes_and_is_not_synced_back() {
     let (old, new) = (Server::start(), Server::start());
     for version in ["1", "2", "3"] {
         publish(&old, "a", version);
@@ -239,9 +239,9 @@ fn interrupted_import_never_leaves_an_old_version_current() {
 }
 
 #[test]
-fn a_permission_of_a_role_without_members_is_listed_and_grants_nothing() {
+fn permission_of_role_without_members_is_reported_but_not_imported() {
     let (old, new) = (Server::start(), Server::start());
-    // The new server has its own role of one of these names.
+    // The new server already has an unrelated role named `shop`.
     for (server, user, role) in [(&old, "a", "former"), (&old, "b", "shop"), (&new, "c", "shop")] {
         post(server, "/v3/auth/user", &[("username", user), ("password", "Only-for-this-test-1")]);
         post(server, "/v3/auth/role", &[("username", user), ("role", role)]);

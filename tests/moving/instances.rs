@@ -1,4 +1,5 @@
-//! Overrides, restarts, long metadata, namespaces that were never created, persistent instances.
+//! Tests of bridged instances: overrides, restarts, long metadata, implicit namespaces and
+//! persistent instances.
 
 use crate::moving::process::{Bridge, Proxy};
 use crate::moving::support::{data, delete, get, import, output, post, put, request, until};
@@ -18,7 +19,7 @@ fn instance_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a s
     [&[("serviceName", "s"), ("ip", "127.0.0.1"), ("port", port)], more].concat()
 }
 
-/// The instance at a port, also if it is disabled; null if there is none.
+/// Returns the instance with this port, even if disabled, or null.
 fn instance(server: &Server, port: u64) -> Value {
     let all = data(server, "/v3/admin/ns/instance/list", &[("serviceName", "s")]);
     all.as_array().into_iter().flatten().find(|it| it["port"] == port).cloned().unwrap_or_default()
@@ -58,7 +59,8 @@ fn only_operator_overrides_survive_a_client_move() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
     put(&old, INSTANCE, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
-    // Two clients drain. An operator has set the weight of one, and nothing else.
+    // Two clients register as disabled (draining). For one of them, an operator overrides only the
+    // weight.
     for port in ["2", "3"] {
         post(
             &old,
@@ -78,7 +80,7 @@ fn only_operator_overrides_survive_a_client_move() {
 }
 
 #[test]
-fn an_override_on_nacos_follows_the_client_and_a_drain_does_not() {
+fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
     put(&old, INSTANCE, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
@@ -105,7 +107,7 @@ fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
     bridge.kill();
     delete(&new, INSTANCE, &instance_params("2", &[]));
     bridge.start_again();
-    // Without the bridge's removal it would be listed for 60 s.
+    // The copy would expire by itself after 60 s; the bridge must remove it sooner.
     let waited = until("the copy is gone", || instance(&old, 2).is_null());
     assert!(waited.as_secs() < 45 && instance(&old, 1)["healthy"] == true, "{waited:?}");
 }
@@ -119,7 +121,7 @@ fn persistent_instance_is_kept_after_its_client_migrates() {
     }
     let bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 2);
-    // Only the first client moves; the registration changes nothing that a list shows.
+    // Only the first client migrates. Its registration leaves the instance list unchanged.
     post(&new, INSTANCE, &persistent("1", &[]));
     for port in ["1", "2"] {
         delete(&old, INSTANCE, &persistent(port, &[]));
@@ -154,7 +156,7 @@ fn a_restored_server_does_not_revive_a_retired_instance() {
 }
 
 #[test]
-fn manual_health_and_overrides_are_copied_and_other_settings_are_listed() {
+fn health_and_overrides_are_copied_and_other_settings_reported() {
     let (old, new) = (Server::start(), Server::start());
     create_unchecked(&old);
     for port in ["1", "2"] {
@@ -178,7 +180,7 @@ fn edited_copy_does_not_hide_a_migrated_client() {
     post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
     let _bridge = Bridge::start(&old.address(), &new);
     until("there is a copy", || is_copy(&instance(&old, 1)));
-    // A console sends all metadata back.
+    // Edit the copy as a console does, sending back all metadata, including the bridge's marker.
     let metadata = instance(&old, 1)["metadata"].to_string();
     put(&old, INSTANCE, &instance_params("1", &[("weight", "5"), ("metadata", &metadata)]));
     delete(&new, INSTANCE, &instance_params("1", &[]));
@@ -194,8 +196,8 @@ fn metadata_up_to_the_limit_is_copied() {
     let bridge = Bridge::start(&old.address(), &new);
     let ttl =
         json!({"preserved.heart.beat.timeout": "900000", "preserved.ip.delete.timeout": "900000"});
-    // The first has room only for the bridge's marker. The second has no key that the bridge
-    // replaces.
+    // The first instance's metadata has space only for the bridge's marker. The second's is at the
+    // limit and has no key that the bridge could replace.
     let mut metadata = [ttl, json!({})];
     metadata[0]["k"] = "x".repeat(950).into();
     metadata[1]["k"] = "x".repeat(1_023).into();

@@ -30,7 +30,7 @@ impl Bridge {
         Self::start_with(old, new, &[])
     }
 
-    /// Returns when every equal item has a baseline.
+    /// Starts the bridge and waits until every item that is equal on both servers has a baseline.
     pub fn start_with(old: &str, new: &Server, more: &[&str]) -> Self {
         let bridge = Self::spawn(old, new, more);
         bridge.wait_for_baseline();

@@ -93,7 +93,7 @@ fn check_full_import(version: &str, recording: &'static str) {
     let old = MockNacos::start(recording);
     let new = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let home = new.home().join("password");
-    // As an editor on Windows saves it.
+    // Write the password with a BOM and CRLF, as Windows editors do.
     std::fs::write(&home, "\u{FEFF}secret\r\n").expect("a password");
     let (text, exit) = import(&old.address, &new, &[]);
     let expected = format!("{}/nacos: authentication is required", old.address);

@@ -1,4 +1,4 @@
-//! Requests and commands.
+//! HTTP request and CLI helpers for the migration tests.
 
 use nacre_testkit::http::{self, Request};
 use nacre_testkit::server::{Server, binary};

@@ -100,7 +100,7 @@ impl Sandbox {
         self.home.path().join(name)
     }
 
-    /// Only package managers run outside of the network namespace.
+    /// Builds a shell command that runs in the network namespace. Package managers run outside it.
     fn shell(&self, line: &str) -> Command {
         let mut command = Command::new("env");
         if !line.contains("pip install") && !line.starts_with("mvn ") {
@@ -250,7 +250,7 @@ fn framework_quick_starts_work() {
 }
 
 #[test]
-fn a_wildcard_address_is_announced_and_excludes_specific_addresses() {
+fn wildcard_bind_is_printed_and_blocks_binding_specific_addresses() {
     let Some(mut sandbox) = Sandbox::new() else { return };
     let output = sandbox.start_node("nacre --host 0.0.0.0,127.0.0.1,::");
     for part in ["http://127.0.0.1:8848/nacos/", "[::1]:8848, or any IPv6 address", "user admin"] {

@@ -1,4 +1,4 @@
-//! An SDK client uses an application that has no SDK.
+//! An SDK client discovers and calls an application that `nacre agent` registers.
 
 use crate::sdk::judge::SdkDriver;
 use nacre_testkit::agent::Home;

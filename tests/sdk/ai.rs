@@ -92,7 +92,7 @@ impl Cluster {
     }
 }
 
-/// Runs all cases of one SDK that leave the nodes running. Its provider keeps its endpoints.
+/// Runs all cases for one SDK that need no node restart. The provider's endpoints stay registered.
 fn exercise<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
     let mut clients = servers::Clients::connect(cluster, sdk);
     clients.mcp_servers();
@@ -121,7 +121,8 @@ fn clients_use_the_registry_of_a_cluster() {
         java.map(|thread| thread.join().expect("the cases of a Java client"))
     });
 
-    // Python redoes its registrations only every 30 s, so the restart is left to Java.
+    // Only the Java clients are tested across a restart, because Python re-registers only every 30
+    // s.
     let before = java.each_ref().map(|clients| clients.publisher(cluster).expect("a publisher"));
     nodes.nodes[PROVIDERS].kill();
     nodes.nodes[PROVIDERS].start_again();

@@ -1,7 +1,7 @@
 //! Real SDKs provide single-instance services through rolling restarts, the rebalancing after them
 //! and a partition. No instance may disappear from a list, and no acknowledged write may be lost.
 //!
-//! `NACRE_AVAILABILITY` selects a longer form (`docs/instance-availability.md`).
+//! Set `NACRE_AVAILABILITY` for a longer run (`docs/instance-availability.md`).
 
 use crate::sdk::judge::{Instance, SdkDriver, set};
 use nacre_client::{Client, Profile, ServiceName};
@@ -23,18 +23,18 @@ const GROUP: &str = "JUDGED";
 
 const NODES: [usize; 3] = [0, 1, 2];
 
-/// From the start of one restart to the start of the next, unless the restart takes longer.
+/// Minimum time between the starts of two consecutive restarts.
 const RESTART_INTERVAL: Duration = Duration::from_secs(8);
 
 struct Plan {
-    /// Providers of each of [`SDKS`], then of [`HTTP_SDK`].
+    /// Number of providers for each of [`SDKS`], then for [`HTTP_SDK`].
     providers: [u8; 4],
     restarts: usize,
     rebalancing: Duration,
     partition: Duration,
-    /// Observation after the partition has healed.
+    /// Time to keep observing after the partition has healed.
     recovery: Duration,
-    /// Threads that compete with the nodes and the clients for each CPU.
+    /// Number of spinning threads per CPU that compete with the nodes and clients.
     busy_threads: usize,
 }
 
@@ -200,8 +200,8 @@ fn wait_all_listed(endpoints: &[Endpoint], services: &[String]) {
     }
 }
 
-/// Subscribes to all services on one node, again after each restart. Returns each list without a
-/// healthy instance. Unlike an SDK, it hides no push.
+/// Subscribes to all services on one node, and resubscribes after each restart. Returns a message
+/// for each list received without a healthy instance. Unlike an SDK, this client filters no pushes.
 fn watch(
     node: &Endpoint,
     services: &[String],

@@ -11,7 +11,8 @@ use nacre_testkit::server::{Directory, Server};
 
 const SDK: &str = "java-3.1.1";
 const DATA_ID: &str = "cipher-aes-app.yaml";
-/// With characters of one to four bytes, and a length that is no multiple of a cipher block.
+/// Contains UTF-8 characters of one to four bytes. Its length is not a multiple of the cipher block
+/// size.
 const SECRET: &str = "password: \"größer 你 \u{1F600}\"\n";
 
 /// Compiles the plugin and registers it as Java's service loader expects it.

@@ -22,7 +22,7 @@ pub use config::GROUP;
 /// s, Python every 30 s, and clients back off while the server is down. On a busy machine a JVM
 /// takes seconds to start.
 const TIMEOUT: Duration = Duration::from_secs(100);
-/// Polling interval where no push can be waited for.
+/// Polling interval for conditions that trigger no push.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of lines buffered from a driver; beyond it the driver blocks, as on a full pipe.
 const LINES_MAX: usize = 4096;
@@ -39,13 +39,13 @@ pub struct Instance {
 pub type Instances = BTreeSet<Instance>;
 
 impl Instance {
-    /// An instance in the network reserved for documentation, with one metadata value.
+    /// Creates an instance in 192.0.2.0/24 (reserved for documentation) with one metadata entry.
     pub fn new(last_octet: u8, word: &str) -> Self {
         let metadata = BTreeMap::from([("word".to_owned(), word.to_owned())]);
         Self { ip: format!("192.0.2.{last_octet}"), port: 8000, metadata }
     }
 
-    /// An instance on this host, at a port that a test may open.
+    /// Creates a loopback instance, so that a test can listen on its port.
     pub fn local(port: u16) -> Self {
         Self { ip: "127.0.0.1".to_owned(), port: port.into(), ..Self::new(0, "here") }
     }
@@ -122,7 +122,8 @@ impl SdkDriver {
         driver
     }
 
-    /// Connects the same process to another server; its earlier client stays as it is.
+    /// Creates another client in the same process, connected to `server`. The earlier client keeps
+    /// running.
     pub fn join(&mut self, server: &Server, username: &str, password: &str) {
         let server = server.address();
         let login = json!({"server": server, "username": username, "password": password});

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use nacre_testkit::server::{Directory, Server};
 
-/// The time limit of a run in seconds, for `timeout`. A run needs only a few unless it hangs.
+/// Time limit in seconds, passed to `timeout`. A normal run takes only a few seconds.
 const SECONDS_MAX: &str = "120";
 
 pub fn every_method_works(sdk: &str) {

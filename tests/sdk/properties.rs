@@ -7,10 +7,11 @@ use serde_json::json;
 use crate::sdk::judge::{Instance, Instances, SdkDriver, set};
 use nacre_testkit::server::Server;
 
-/// Attempts of [`queries_right_after_subscribe`]; the hang occurred in one of two or three.
+/// Number of attempts in [`queries_right_after_subscribe`]. The hang it guards against occurred in
+/// one of every two or three.
 const ATTEMPTS: u32 = 8;
-/// The calls in one round of [`calls_within_a_millisecond`], and how long to try for a round that
-/// other tests do not disturb.
+/// Calls per round of [`calls_within_a_millisecond`]. Rounds repeat for up to `RETRY_PERIOD`,
+/// because other tests may slow some down.
 const CALLS: u64 = 200;
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 const CALL_US_P50_MAX: u64 = 1_000;
@@ -113,8 +114,8 @@ pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     unsubscriber.unsubscribe("orders");
     unsubscriber.take_pushes("orders");
 
-    // A connection keeps the order of pushes: once the push of a second service has arrived, an
-    // earlier one of `orders` would have arrived as well.
+    // Pushes on a connection are ordered, so once the push for `fence` has arrived, any earlier
+    // push for `orders` would have too.
     unsubscriber.subscribe("fence");
     provider.register("orders", &second);
     provider.wait_push("orders", &set(&[&second]));
@@ -168,7 +169,7 @@ fn redoes(sdk: &str, while_down: fn(&mut SdkDriver)) {
     while_down(&mut survivor);
     server.start_again();
 
-    // A new client, with an empty cache.
+    // Query with a new client, so that the result cannot come from a cache.
     let mut new_client = SdkDriver::connect(sdk, &server);
     new_client.query_until("orders", &set(&[&single]));
     new_client.query_until("payments", &batch);

@@ -16,8 +16,8 @@ const RENEWED_TTL_S: u32 = 20;
 const LONG_TTL_S: u32 = 18_000;
 /// The retry interval. More frequent logins would be throttled as password guessing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Java checks every 5 s whether to log in again, Rust every 30 s. After a rejection Java waits 60
-/// s.
+/// Recovery timeout. The Java SDK checks every 5 s whether to log in again, the Rust SDK every 30
+/// s. After a rejected request, Java waits 60 s.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(100);
 
 const NAME: &str = "judge";

@@ -15,7 +15,7 @@ use nacre_testkit::server::Server;
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 /// An address that no SDK in these tests reports.
 const OTHER_IP: &str = "192.0.2.77";
-/// Rust checks every 60 s which listeners it has to send again.
+/// Timeout for listeners to register. The Rust SDK resends its listeners only every 60 s.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Whether the SDK notifies listeners when a config is created or removed. The Rust SDK does not,
@@ -24,9 +24,9 @@ fn notifies_create_and_remove(sdk: &str) -> bool {
     !is_rust(sdk)
 }
 
-/// Publish, get, compare-and-swap, listen (also to a config that does not exist yet), beta, remove.
-/// Then the server is killed: what was published is there, listeners are notified again, and all
-/// operations work again on the same clients.
+/// Tests publish, get, compare-and-swap, listen (also before the config exists), beta and remove.
+/// After the server is killed and restarted, published configs must persist, listeners must be
+/// notified again, and all operations must work on the same clients.
 pub fn works_before_and_after_a_crash(sdk: &str) {
     run_on(sdk, Server::start());
 }
@@ -86,7 +86,8 @@ struct Clients {
 }
 
 impl Clients {
-    /// Runs all operations on one config. With its listener, the server has `listeners` in total.
+    /// Runs all operations on one config. `listeners` is the server's expected listener count,
+    /// including the one added here.
     fn run_lifecycle(&mut self, server: &Server, data_id: &str, listeners: u64) {
         let Self { writer, listener, .. } = self;
         assert_eq!(writer.get(data_id), None);
@@ -118,7 +119,8 @@ impl Clients {
         assert_eq!(writer.get(data_id), None);
     }
 
-    /// Only the listed address sees the beta, and gets the formal content when the beta ends.
+    /// Only the listed address sees the beta content, and it gets the regular content again when
+    /// the beta ends.
     fn check_beta(&mut self, server: &Server, data_id: &str) {
         let Self { writer, listener, .. } = self;
         let other = other_client(server);
@@ -165,8 +167,8 @@ pub fn watches_patterns(sdk: &str) {
     watcher.wait_change("watched-later", "DELETE_CONFIG");
 }
 
-/// 3.x calls the default namespace `public`, 2.x leaves it empty: each is notified of the other's
-/// publish, also for a config that did not exist when both began to listen.
+/// The default namespace is `public` in the 3.x SDK and empty in 2.x. Each SDK is notified of the
+/// other's publishes, even for a config created after both began to listen.
 pub fn accepts_both_default_namespace_names(v3: &str) {
     let v2 = "java-2.5.1";
     if !has_sdk(v2) {
@@ -229,8 +231,8 @@ fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
     listener.wait_listen_idle();
 }
 
-/// A wire client with another address: it sees the formal content during a beta, and publishes
-/// betas for SDKs that cannot.
+/// A raw gRPC client that reports another IP address. It sees the regular content during a beta,
+/// and publishes betas for SDKs that cannot.
 struct OtherClient(Client);
 
 fn other_client(server: &Server) -> OtherClient {

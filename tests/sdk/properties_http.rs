@@ -52,8 +52,8 @@ pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     consumer.wait_push("orders", &set(&[&lasting]));
 }
 
-/// Changes arrive between two polls, 10 s apart, by the datagram that the SDK has requested and
-/// acknowledges.
+/// The SDK requests UDP pushes and acknowledges them, so changes arrive between its polls, which
+/// are 10 s apart.
 pub fn is_notified_by_datagram(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -122,7 +122,8 @@ pub fn expires_without_heartbeats(sdk: &str) {
     }
 }
 
-/// Publish, get, listen, get notified and remove, by long polls; gRPC clients see the same configs.
+/// Tests publish, get, listen (by long polling) and remove, and that gRPC clients see the same
+/// configs.
 pub fn config_operations_work(sdk: &str) {
     let server = Server::start();
     let mut writer = SdkDriver::connect_config(sdk, &server);
@@ -176,7 +177,7 @@ pub fn redoes_after_restart(sdk: &str) {
     survivor.register("orders", &instance);
     server.kill();
     server.start_again();
-    // A new client, with an empty cache.
+    // Query with a new client, so that the result cannot come from a cache.
     let mut new_client = SdkDriver::connect(sdk, &server);
     new_client.query_until("orders", &set(&[&instance]));
 }

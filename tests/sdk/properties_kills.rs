@@ -11,15 +11,15 @@ use serde_json::{Value, json};
 use crate::sdk::judge::{GROUP, Instance, SdkDriver, is_rust, set};
 use nacre_testkit::server::Server;
 
-/// The number of kills if `NACRE_SDK_KILLS` is unset. Each is mostly waiting: half a minute for
-/// Python.
+/// Default number of kills, overridden by `NACRE_SDK_KILLS`. Recovery from each takes up to half a
+/// minute (Python).
 const KILLS: u32 = 2;
 /// Longest time from the server being ready to the last failed call: SDKs must have reconnected by
 /// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
 const RECONNECT_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 /// A client without a failed call for this long counts as connected.
 const STABLE_PERIOD: Duration = Duration::from_secs(2);
-/// Between two rounds of calls. Go's client reads a config at most five times a second.
+/// Pause between rounds of calls. The Go SDK reads a config at most five times per second.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// One client calls, registers and publishes, another subscribes and listens, a third is created
@@ -66,15 +66,15 @@ pub fn survives_server_kills(sdk: &str) {
     }
 }
 
-/// A naming client and a config client in one process.
+/// Starts one SDK process with both a naming and a config client.
 fn connect(sdk: &str, server: &Server) -> SdkDriver {
     let mut driver = SdkDriver::connect(sdk, server);
     driver.call_ok("connect_config", json!({"server": server.address()}));
     driver
 }
 
-/// Makes calls until none has failed for a while since the server was ready. Returns for how long
-/// calls failed after it was ready.
+/// Makes calls until the server is ready and none has failed for `STABLE_PERIOD`. Returns the time
+/// from readiness to the last failure.
 fn work(worker: &mut SdkDriver, started_tx: Sender<()>, ready: &OnceLock<Instant>) -> Duration {
     let mut failed_for = Duration::ZERO;
     let mut last_failure = None;
@@ -122,9 +122,8 @@ fn is_valid_result(op: &str, result: &Value) -> bool {
     }
 }
 
-/// A client that is created while its server starts works soon after. Where the SDK gives up, the
-/// call is repeated, as an application would do. Returns how long after the server was ready it
-/// worked.
+/// Creates a client while the server starts, retrying failed calls as an application would. Returns
+/// the time from server readiness to the first successful registration.
 fn connect_during_startup(
     newcomer: &mut SdkDriver,
     server: String,

@@ -11,8 +11,8 @@ use nacre_testkit::server::Server;
 /// The service under test, as a v1 query parameter.
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
-/// Other clients see the instances, also without their client and after a crash, until they are
-/// deregistered.
+/// Persistent instances stay visible after their client exits and after a server crash, until they
+/// are deregistered.
 pub fn outlive_client_and_crash(sdk: &str) {
     let mut server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -44,7 +44,7 @@ pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
     assert!(error.contains("is persistent service"), "{error}");
     // Java treats a rejection as a server failure and reconnects.
     until(sdk, "is back after its refusal", || driver.try_register("payments", &instance).is_ok());
-    // Its reconnect may begin only now, and then the request does not reach the server.
+    // The SDK may only now start to reconnect, so retry until the request reaches the server.
     let mut error = String::new();
     until(sdk, "has sent the request", || {
         error = driver.register_persistent("payments", &instance).expect_err("of the other kind");

@@ -47,7 +47,8 @@ pub fn speaks_tls(sdk: &str) {
     server.kill();
     server.start_again();
     consumer.query_until("orders", &set(&[&first]));
-    // That list may be from before the crash, so the provider may not be connected yet.
+    // The consumer's list may be cached from before the crash, so the provider may not have
+    // reconnected yet.
     let deadline = Instant::now() + RECONNECT_TIMEOUT;
     while let Err(error) = provider.try_register("orders", &first) {
         assert!(Instant::now() < deadline, "{sdk} does not come back: {error}");

@@ -176,7 +176,7 @@ fn find<'p>(
     numbered.or_else(|| at(&sibling)).or_else(|| at(Path::new(name))).or_else(in_docs)
 }
 
-/// The sections and heading cited after a page's name that the page lacks.
+/// Returns the sections and the heading cited in `rest` that do not exist in the page.
 fn missing(page: &Page, rest: &str) -> Vec<String> {
     let sections = numbers(rest).into_iter().filter(|number| !page.numbers.contains(*number));
     let heading = rest.strip_prefix(", \"").and_then(|rest| rest.split_once('"'));
@@ -200,7 +200,7 @@ fn cited_pages_and_sections_exist() {
         for (name, rest) in citations(&text) {
             match find(&pages, path, name, rest) {
                 Some(page) => all.push((page, name, rest)),
-                // Files of skills and agent specs.
+                // These name files inside skills and agent specs, not documentation pages.
                 None if name.ends_with(SKILL_FILE) || path.starts_with("tests/ai") => {}
                 None => violations.push(format!("{}: there is no {name}", path.display())),
             }

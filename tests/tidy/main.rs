@@ -18,7 +18,7 @@ const FUNCTION_LINES_MAX: usize = 70;
 /// new entry needs a reason.
 const FUNCTION_EXCEPTIONS: &[(&str, &str, usize, &str)] = &[];
 
-/// Where `unsafe` is allowed. Each block needs a safety comment, which clippy checks.
+/// Paths in which `unsafe` is allowed. Each block needs a safety comment, which clippy checks.
 const UNSAFE_PATHS: &[&str] = &[
     "src/runtime/engine",
     "src/startup",
@@ -196,8 +196,8 @@ fn lines_and_files_are_within_length_limits() {
     assert_no_violations("files and lines", &violations);
 }
 
-/// (name, first line, lines) of each function in rustfmt's layout: it ends at the brace of its own
-/// indent.
+/// Returns (name, first line, line count) of each function. Assumes rustfmt's layout: a function
+/// ends at the closing brace with its own indentation.
 fn functions(text: &str) -> Vec<(String, usize, usize)> {
     let lines: Vec<&str> = text.lines().collect();
     let mut found = Vec::new();

@@ -92,7 +92,7 @@ fn files_state_the_crate_version() {
     for path in ["docs/installing.md", "tuning/agent/pod.yaml", "tuning/packages/kubernetes.yaml"] {
         for rest in read(path).split("nacre:").skip(1) {
             let tag = rest.split([' ', '\n', '"', '`']).next().unwrap_or_default();
-            // Without a dot, it is a port or a volume.
+            // A value without a dot is a port or a volume, not an image tag.
             if tag.contains('.') && tag != version {
                 violations.push(format!("{path}: nacre:{tag}"));
             }

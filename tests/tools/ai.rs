@@ -82,7 +82,7 @@ fn the_registry_api_conforms_to_the_official_schema() {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn both_generations_of_a2a_sdk_read_cards_of_both_forms() {
+fn a2a_sdk_0_3_and_1_0_read_old_and_new_agent_cards() {
     if !has_tool("a2a03") || !has_tool("a2a1") {
         return;
     }

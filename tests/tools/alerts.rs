@@ -1,5 +1,5 @@
-//! The alert rules of `tuning/prometheus`: their `promtool` tests pass, and each rule is tested and
-//! documented. `prometheus.rs` checks that a real cluster exports what they select.
+//! Tests of the alert rules in `tuning/prometheus`: their `promtool` tests pass, and each rule is
+//! tested and documented. `prometheus.rs` checks that a real cluster exports the series they use.
 
 use crate::tools::{has_tool, run};
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! The console in a real browser: one test for each file in `browser/areas`. The journeys start
+//! Browser tests of the console, one for each file in `browser/areas`. The browser scripts start
 //! their own servers.
 
 use crate::tools::{has_tool, run};
@@ -13,27 +13,27 @@ fn journeys(area: &str) {
 }
 
 #[test]
-fn overview_search_and_outages() {
+fn overview_search_and_outage_handling_work() {
     journeys("shell");
 }
 
 #[test]
-fn logins_and_sessions() {
+fn console_login_and_sessions_work() {
     journeys("login");
 }
 
 #[test]
-fn users_roles_and_namespaces() {
+fn users_roles_and_namespaces_can_be_managed() {
     journeys("admin");
 }
 
 #[test]
-fn configurations() {
+fn console_manages_configs() {
     journeys("configs");
 }
 
 #[test]
-fn services() {
+fn console_manages_services() {
     journeys("naming");
 }
 
@@ -43,16 +43,16 @@ fn clients() {
 }
 
 #[test]
-fn rate_limits() {
+fn console_manages_rate_limits() {
     journeys("limits");
 }
 
 #[test]
-fn ai_registry() {
+fn console_manages_the_ai_registry() {
     journeys("ai");
 }
 
 #[test]
-fn locks() {
+fn console_manages_locks() {
     journeys("locks");
 }

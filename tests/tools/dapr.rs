@@ -146,7 +146,7 @@ fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
     until("all configs", || store.call("get") == Ok(json!({"color": "blue", "size": "large"})));
     assert_eq!(store.call("get color missing"), Ok(json!({"color": "blue"})));
 
-    // Without keys, it subscribes to a pattern.
+    // Without keys, the component subscribes to a pattern.
     for (command, key) in [("subscribe color", "color"), ("subscribe", "size")] {
         store.call(command).unwrap();
         let mut update = || store.call("updates").unwrap()[key].take();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// The directory of `Lookup.java` and `lookup.c`.
 const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
 
-/// Only ends a test that would hang.
+/// A generous timeout that only guards against hangs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enough instances that the response exceeds one datagram.
@@ -125,7 +125,7 @@ fn java_resolves_services_through_jndi() {
 /// C library resolvers query only port 53 of a server in `/etc/resolv.conf`. The test mounts its
 /// own file there, which requires root.
 #[test]
-fn programs_find_services_with_the_resolver_of_their_c_library() {
+fn libc_resolvers_resolve_services() {
     if !["musl-gcc", "java", "dig"].into_iter().all(has_tool) {
         return;
     }

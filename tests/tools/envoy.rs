@@ -41,7 +41,7 @@ struct Envoy {
 }
 
 impl Envoy {
-    /// `api` is `GRPC` or `DELTA_GRPC`.
+    /// Starts Envoy. `api` is the xDS API type: `GRPC` or `DELTA_GRPC`.
     fn start(server: &Server, api: &str) -> Self {
         let home = Directory::new("envoy");
         let admin = home.path().join("admin");

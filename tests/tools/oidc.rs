@@ -92,9 +92,10 @@ const NOT_FOUND: &str = "config data not exist";
 const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 const INVALID: &str = "Code: 401, Message: token invalid!.";
 
-/// Groups map to roles. An administrator from the provider grants the role's permissions here.
+/// The provider's groups map to roles. An administrator authenticated by the provider grants
+/// permissions to a role in nacre.
 #[test]
-fn programs_use_tokens_of_the_provider() {
+fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     let Some(mut provider) = Provider::start() else { return };
     let server = provider.server(&["nacre.auth.oidc.clock-skew=0".to_owned()]);
     let client = Client::connect(server.grpc_address(), Profile::module("config"));

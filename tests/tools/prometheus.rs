@@ -174,7 +174,7 @@ fn queries() -> Vec<String> {
 }
 
 #[test]
-fn a_cluster_exports_what_the_dashboard_and_the_alert_rules_query() {
+fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     if !has_tool("prometheus") {
         return;
     }

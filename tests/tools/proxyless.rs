@@ -1,5 +1,5 @@
-//! gRPC clients without a proxy (`xds:///orders`) call a service while its instances change and the
-//! server is killed: no call fails. What a client prints is in `proxyless.py`.
+//! Proxyless gRPC clients (`xds:///orders`) call a service while its instances change and the
+//! server is killed. No call may fail. `proxyless.py` documents the clients' output format.
 
 use crate::tools::envoy::instance;
 use crate::tools::has_tool;
@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 
-/// The number of recent responses that show which servers are being called.
+/// Number of recent responses used to determine which servers are being called.
 const RECENT_RESPONSES: usize = 50;
 /// The sample size for checking weights. The standard deviation of a 3/4 share is 0.02.
 const WEIGHT_SAMPLES: u32 = 400;
@@ -88,7 +88,7 @@ impl Client {
         }
     }
 
-    /// A server's share of the next responses.
+    /// Returns the fraction of the next `WEIGHT_SAMPLES` responses that come from this server.
     fn share(&mut self, port: u16) -> f64 {
         let mut hits = 0;
         for _ in 0..WEIGHT_SAMPLES {

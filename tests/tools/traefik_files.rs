@@ -9,7 +9,8 @@ use nacre_testkit::wait::until;
 
 const TRAEFIK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/traefik");
 
-/// Holds a bad candidate until the test removes `hold`, and then rejects it.
+/// Validation script that blocks on a bad config until the test removes the file `hold`, then
+/// rejects it.
 const VALIDATE: &str = "grep -q good $NACRE_FILE || \
                         { touch began; while [ -e hold ]; do sleep 0.1; done; false; }";
 

@@ -12,7 +12,7 @@ const NAMING: &str = "nacre.naming.v1.NamingService";
 const CONFIG: &str = "nacre.config.v1.ConfigService";
 const EVENTS: &str = "nacre.events.v1.EventService";
 
-/// The response, or grpcurl's error output.
+/// Calls a method with grpcurl. Returns the response, or grpcurl's error output.
 fn call(server: &Server, service: &str, method: &str, request: &Value) -> Result<Value, String> {
     call_as(server, (service, method), request, &[])
 }
@@ -185,7 +185,7 @@ fn python_example(schema: &str, script: &str) {
 }
 
 #[test]
-fn the_python_example_outlives_a_restart() {
+fn python_example_survives_a_server_restart() {
     python_example("nacre/naming/v1/naming.proto", "client.py");
 }
 
@@ -195,7 +195,7 @@ fn python_payload_example_survives_a_restart() {
 }
 
 #[test]
-fn the_node_example_outlives_a_restart() {
+fn node_example_survives_a_server_restart() {
     if has_tool("grpcjs") {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         let mut client = Command::new(root.join("target/tools/grpcjs"));
@@ -214,18 +214,18 @@ fn compiled_example(tool: &str) {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_go_example_outlives_a_restart() {
+fn go_example_survives_a_server_restart() {
     compiled_example("grpcgo");
 }
 
 #[test]
-fn the_java_example_outlives_a_restart() {
+fn java_example_survives_a_server_restart() {
     compiled_example("grpcjava");
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_rust_example_outlives_a_restart() {
+fn rust_example_survives_a_server_restart() {
     compiled_example("grpcrust");
 }
 

@@ -18,10 +18,11 @@ use std::time::{Duration, Instant};
 
 /// The maximum time from the first hostile frame to the end of the connection.
 const REACTION_MAX: Duration = Duration::from_secs(1);
-/// Attacks before memory is measured: they touch each core's receive buffers, which are allocated
-/// once.
+/// Number of attacks before memory is measured. They trigger the one-time allocation of each core's
+/// receive buffers.
 const WARMUP_ATTACKS: usize = 4;
-/// Measured attacks; only the fastest must meet the limit, because the machine may be busy.
+/// Number of measured attacks. Only the fastest must meet `REACTION_MAX`, because the machine may
+/// be busy.
 const ATTACKS: usize = 4;
 /// Growth of resident memory allowed for all measured attacks together: the allocator alone varies
 /// by 1 MiB on a busy machine.
@@ -30,7 +31,7 @@ const GROWTH_BYTES_MAX: u64 = 2 << 20;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// Frames written in one system call.
 const CHUNK_FRAMES: u32 = 200;
-/// Frames after which the test fails.
+/// The test fails if the server accepts this many frames without closing the connection.
 const FRAMES_MAX: u32 = 2_000_000;
 
 fn closed_by(reason: &str) -> String {
@@ -39,7 +40,7 @@ fn closed_by(reason: &str) -> String {
 
 /// Runs one class of attack: `opening` once, then frames of `flood` until the server closes.
 fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
-    // The warm-up would not reach the buffers of many shards.
+    // Use two shards, so that the warm-up reaches the buffers of all of them.
     let server = Server::start_with(&["-D", "nacre.shards=2"]);
     let honest = HonestClient::start(&server);
     let alone = honest.p99_until(Duration::from_millis(500));
@@ -88,7 +89,7 @@ fn has_ended(peer: &mut RawPeer) -> bool {
     }
 }
 
-/// A well-behaved client that calls all the time.
+/// A well-behaved client that sends health checks continuously.
 struct HonestClient {
     stopped: Arc<AtomicBool>,
     latencies: std::sync::mpsc::Receiver<Duration>,
@@ -139,7 +140,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// HEADERS of a call, its stream left open.
+/// Builds the HEADERS frame of a call, without END_STREAM.
 fn open_call(stream: u32) -> Vec<u8> {
     frame(kind::HEADERS, flag::END_HEADERS, stream, &header_block("/Request/request"))
 }
@@ -157,7 +158,7 @@ fn rapid_reset_closes_the_connection() {
 }
 
 #[test]
-fn made_you_reset_by_zero_window_update() {
+fn resets_provoked_by_zero_window_update_close_the_connection() {
     attack(&["provoked_resets"], &[], |number| {
         let stream = stream_id(number);
         [open_call(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
@@ -165,7 +166,7 @@ fn made_you_reset_by_zero_window_update() {
 }
 
 #[test]
-fn made_you_reset_by_window_overflow() {
+fn resets_provoked_by_window_overflow_close_the_connection() {
     attack(&["provoked_resets"], &[], |number| {
         let stream = stream_id(number);
         let most = 0x7fff_ffffu32.to_be_bytes();
@@ -174,8 +175,8 @@ fn made_you_reset_by_window_overflow() {
 }
 
 #[test]
-fn made_you_reset_by_data_after_the_end() {
-    // Each also starts a call, which must not continue once its stream is reset.
+fn resets_provoked_by_data_after_end_stream_close_the_connection() {
+    // Each round also starts a call, which must be cancelled when its stream is reset.
     attack(&["provoked_resets", "stream_closed"], &[], |number| {
         let stream = stream_id(number);
         let call = unary_frames(stream, "ServerCheckRequest", b"{}");
@@ -184,7 +185,7 @@ fn made_you_reset_by_data_after_the_end() {
 }
 
 #[test]
-fn made_you_reset_by_bad_priority() {
+fn resets_provoked_by_invalid_priority_close_the_connection() {
     attack(&["provoked_resets", "frame_size_error"], &[], |number| {
         let stream = stream_id(number);
         [open_call(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
@@ -252,7 +253,7 @@ fn empty_data_flood_closes_the_connection() {
 }
 
 #[test]
-fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
+fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
     // The peer is silent during the changes below, and must not be ejected for that.
     let server = Server::start_with(&["-D", "nacre.connection.idle-ms=600000"]);
     let (publisher, healthy) = (client(&server), client(&server));
@@ -276,15 +277,15 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
     (200..1_200).for_each(change);
     let growth = server.anonymous_bytes().saturating_sub(before);
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
-    // It sends requests all the time, so only the output held back shows that it is stuck: no
-    // progress for 30 s.
+    // The peer keeps sending requests, so the server can detect the stall only from its blocked
+    // output: no progress for 30 s.
     let deadline = Instant::now() + WAIT;
     let mut stream = 5;
     while !has_ended(&mut peer) {
         assert!(Instant::now() < deadline, "it is dropped");
         let _ = peer.send_unary(stream, "HealthCheckRequest", b"{}");
         stream += 2;
-        std::thread::sleep(REQUEST_INTERVAL); // The attacker's own pace.
+        std::thread::sleep(REQUEST_INTERVAL);
     }
     until_metric(&server, &closed_by("too_slow"), 1.0);
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
@@ -420,7 +421,7 @@ fn ends_stream(frame: &nacre_client::raw::Frame) -> bool {
 }
 
 #[test]
-fn a_client_that_never_reads_is_bounded() {
+fn client_that_never_reads_uses_bounded_memory() {
     let server = Server::start();
     let publisher = client(&server);
     let stuck: Vec<Client> = (0..20).map(|_| client(&server)).collect();

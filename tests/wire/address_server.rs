@@ -1,5 +1,5 @@
-//! The address server (`http-api.md` 10.3): lists of servers by product, which are written,
-//! removed, and read without a token.
+//! Tests of the address server (`http-api.md` 10.3), which stores a server list per product.
+//! Reading a list needs no token.
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;

@@ -168,7 +168,7 @@ fn directory_and_backup_contain_no_plaintext() {
 }
 
 #[test]
-fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset() {
+fn encryption_enabled_by_flag_survives_restore_and_reset() {
     let scratch = scratch("at-rest-replace");
     let mut service = MockKms::start(scratch.path());
     let mut server = Server::start();
@@ -186,7 +186,7 @@ fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset()
     service.listen();
     tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
     tool(&dir, &["cluster", "reset"]).assert_exit(0, "previous data");
-    // The state that a reset leaves when interrupted between its renames.
+    // Simulate a reset that was interrupted between its two renames.
     std::fs::rename(dir.join("raft"), dir.join("raft.reset")).expect("rename");
     tool(&dir, &["cluster", "reset"]).expect_ok();
     assert!(dir.join("raft/data.key").exists());
@@ -201,7 +201,7 @@ fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset()
 }
 
 #[test]
-fn a_damaged_key_file_blocks_no_restore_or_reset_and_never_disables_encryption() {
+fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
     let scratch = scratch("at-rest-damaged");
     let service = MockKms::start(scratch.path());
     let mut server = Server::start();
@@ -240,7 +240,7 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     let mut server = scheduled::start(&backups, 1, &["-D", &service.setting()]);
     publish(&server);
     scheduled::wait_for_backups(&server, 2);
-    // Without a key there is no backup, rather than one in plain text.
+    // If the KMS is unavailable, the backup fails instead of being written in plaintext.
     service.server = None;
     until_metric(&server, "nacre_backup_failing", 1.0);
     tool(&data(&server), &["status"]).assert_exit(1, "key service");

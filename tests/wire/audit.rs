@@ -20,7 +20,7 @@ const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=audited&group=G";
 const TEXT_LOG: [&str; 2] = ["-D", "nacre.log=warn,nacre::audit=info"];
 const JSON_LOG: [&str; 4] = [TEXT_LOG[0], TEXT_LOG[1], "-D", "nacre.log.format=json"];
 
-/// Reads the records of a JSON log. Each is written before its response is sent.
+/// Reads audit records from a JSON log. The server writes each record before it sends the response.
 struct Records<'a> {
     server: &'a Server,
     offset: usize,
@@ -31,7 +31,7 @@ impl<'a> Records<'a> {
         Self { server, offset: server.log().len() }
     }
 
-    /// The records of requests since the last call.
+    /// Returns the request records written since the last call.
     fn take(&mut self) -> Vec<Value> {
         let log = self.server.log();
         let end = log.rfind('\n').map_or(0, |last| last + 1).max(self.offset);
@@ -100,7 +100,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let mut records = Records::from_now(&auth.server);
     let (mut http, mut checked) = (RawConnection::connect(&auth.server), 0);
     for (index, row) in rows().iter().enumerate() {
-        // One address alone would reach the rate limit.
+        // Vary the client address, because a single one would hit the rate limit.
         let from = format!("192.0.2.{}", index % 200);
         for method in methods(row.verb) {
             let target = format!("{}?{QUERY}&username=other", row.path_with("/nacos"));
@@ -263,7 +263,7 @@ fn typed_writes_are_recorded() {
 }
 
 #[test]
-fn the_administration_socket_is_recorded() {
+fn admin_socket_commands_are_recorded() {
     let server = Server::start_with(&JSON_LOG);
     let mut records = Records::from_now(&server);
     let user = format!("uid:{}", rustix::process::geteuid().as_raw());
@@ -283,7 +283,7 @@ fn disabling_the_audit_log_is_recorded() {
 }
 
 #[test]
-fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
+fn denied_write_flood_is_rate_limited_but_allowed_writes_are_recorded() {
     let auth = AuthServer::start_with(&JSON_LOG);
     let mut records = Records::from_now(&auth.server);
     let suppressed = r#"nacre_audit_records_total{outcome="suppressed"}"#;
@@ -310,7 +310,8 @@ fn logins_and_credential_baselines_are_not_recorded() {
         assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);
     }
     assert!(records.take().is_empty());
-    // The baselines of the first administrator were proposed before this write.
+    // Make one more write, so that the first administrator's credential baselines, proposed
+    // earlier, have been applied.
     auth.user("reader", "dev:*:*", "r");
     assert!(!auth.server.log().contains("switch/batch"), "{}", auth.server.log());
 }

@@ -244,8 +244,8 @@ fn password_guessing_is_throttled() {
         assert_eq!(response.status, 403, "{}", response.text());
         response.text().to_owned()
     };
-    // Ten attempts are allowed at once, and one more every three seconds. On a slow machine
-    // comparing passwords takes so long that some later ones are allowed too.
+    // The limiter allows a burst of ten attempts, then one every three seconds. On a slow machine,
+    // password checks take long enough that some later attempts pass too.
     let texts: Vec<_> = (0..10).map(|_| guess()).collect();
     assert!(texts.iter().all(|text| text.contains("User not found")), "{texts:?}");
     let is_throttled = (0..60).any(|_| guess().contains("too many failed logins"));
@@ -289,7 +289,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     }
     let prod_config = format!("{configs}?dataId=d&group=G&tenant=prod");
     assert_eq!(send(server, "GET", &prod_config, "", &dev).status, 403);
-    // Two parameters for the namespace: the one that is authorized is the one that is read.
+    // With two namespace parameters, the server must read from the namespace that it authorized.
     let both = format!("{prod_config}&namespaceId=dev");
     assert_eq!(send(server, "GET", &both, "", &dev).status, 200);
     let record = |namespace: &str| format!("d%02G%020%02{namespace}%01");
@@ -311,7 +311,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     for token in ["", &*dev] {
         assert_eq!(poll(&record("prod"), token).status, 403);
     }
-    assert_lasted(started_at.elapsed(), std::time::Duration::from_secs(2)); // 1 s delay each
+    assert_lasted(started_at.elapsed(), std::time::Duration::from_secs(2));
     // A row id contains no namespace: the namespace of the row is authorized, not the `tenant`
     // sent.
     let list = "/nacos/v3/admin/cs/config/list?namespaceId=prod";
@@ -334,7 +334,7 @@ fn names_of_external_users_have_no_local_password() {
 }
 
 #[test]
-fn a_control_character_in_a_name_is_reported_as_such() {
+fn control_character_in_user_name_is_named_in_the_error() {
     let auth = AuthServer::start();
     let response =
         auth.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &auth.admin);

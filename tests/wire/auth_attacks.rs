@@ -1,5 +1,5 @@
-//! Attacks that worked against other registries, and lines of `auth.md` 15: see
-//! `tests/wire/README.md`.
+//! Regression tests for attacks that worked against other registries, and for the checklist in
+//! `auth.md` 15. See `tests/wire/README.md`.
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, grpc, post, send};
 use crate::wire::support::*;
@@ -95,8 +95,8 @@ fn disabled_authentication_is_reported_by_a_metric() {
     until_metric(&server, "nacre_open_door", 1.0);
 }
 
-/// Of concurrent requests only one creates the administrator. If the request has no password, one
-/// with each kind of character is generated.
+/// Only one of several concurrent requests creates the administrator. Without a password in the
+/// request, the server generates one with every character class.
 #[test]
 fn first_administrator_is_created_only_once() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
@@ -192,7 +192,7 @@ fn access_key_signatures_are_ignored() {
 
 /// Each switch protects its own part of the API. User management is never open to remote clients.
 #[test]
-fn each_scope_has_its_switch() {
+fn authentication_is_enabled_separately_for_each_api_scope() {
     let client = ("/nacos/v1/ns/instance/list?serviceName=s", "nacos.core.auth.enabled");
     let admin = ("/nacos/v3/admin/ns/service/list", "nacos.core.auth.admin.enabled");
     let console = ("/nacos/v3/console/core/namespace/list", "nacos.core.auth.console.enabled");
@@ -322,7 +322,7 @@ fn scanner_requests_do_not_reach_the_raft_log() {
 
 const SECRET: &str = "the-secret-of-prod";
 
-/// A server on which a user of namespace `dev` tries to see what is in namespace `prod`.
+/// A server on which a user of namespace `dev` tries to read data of namespace `prod`.
 struct IsolationFixture {
     auth: AuthServer,
     dev: String,
@@ -413,7 +413,7 @@ impl IsolationFixture {
     }
 }
 
-/// 3.2.3: users of one namespace see nothing of another, however its name is spelt.
+/// Users of one namespace see nothing of another, however its name is spelled (see Nacos 3.2.3).
 #[test]
 fn namespaces_are_isolated() {
     let mut fixture = IsolationFixture::start();

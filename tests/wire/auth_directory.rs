@@ -1,4 +1,4 @@
-//! Users of an LDAP directory (`auth.md` 9): a real `slapd` on this machine.
+//! Tests of LDAP authentication (`auth.md` 9) against a real, local `slapd`.
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, log_in, post};
 use crate::wire::auth_outages::{arguments, hung_service, server_with_failpoint};
@@ -70,7 +70,7 @@ pub struct Slapd {
 }
 
 impl Slapd {
-    /// `None` where it is not installed; the test is then skipped with a message.
+    /// Starts `slapd`. If it is not installed, reports a skip and returns `None`.
     pub fn start() -> Option<Self> {
         Self::start_with("ldap", "")
     }
@@ -143,7 +143,7 @@ impl Slapd {
 }
 
 fn spawn(conf: &std::path::Path, scheme: &str, port: u16) -> Child {
-    // With -d it stays in the foreground.
+    // `-d` keeps slapd in the foreground.
     let url = format!("{scheme}://127.0.0.1:{port}");
     let mut command = Command::new("slapd");
     command.args(["-d", "0", "-h", &url, "-f"]).arg(conf);
@@ -269,7 +269,8 @@ fn ldap_token_is_renewed_only_with_the_password() {
         let response = post(&auth.server, LOGIN, form, token).json();
         response["accessToken"].as_str().expect("a token").to_owned()
     };
-    // Tokens of one user are equal if their expiry is.
+    // Two tokens of one user differ only in their expiry, so wait until a new login yields a later
+    // one.
     let first = log_in(&auth.server, "bob", "bobs-own");
     until("a later expiry", || login("username=bob&password=bobs-own", &first) != first);
     assert_eq!(login("", &first), first);
@@ -288,7 +289,7 @@ fn logins_fail_over_to_the_next_server() {
 }
 
 #[test]
-fn the_template_of_nacos_2_0_replaces_the_search() {
+fn nacos_2_0_user_dn_template_is_used_instead_of_a_search() {
     let Some(slapd) = Slapd::start() else { return };
     let mut settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
     settings.insert(2, format!("nacos.core.auth.ldap.userdn=uid={{0}},{BASE}"));

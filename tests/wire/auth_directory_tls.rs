@@ -1,5 +1,4 @@
-//! Users of an LDAP directory over TLS: a real `slapd`, with a certificate authority made for the
-//! test.
+//! Tests of LDAP authentication over TLS, against a real `slapd` with a test CA.
 
 use crate::wire::auth::post;
 use crate::wire::auth_directory::{LOGIN, Slapd, settings};
@@ -14,7 +13,8 @@ use std::process::Command;
 struct TestCa(Directory);
 
 impl TestCa {
-    /// `names` are written as OpenSSL does: `IP:127.0.0.1`, `DNS:localhost`.
+    /// Creates a CA and a server certificate for `names`, in OpenSSL syntax: `IP:127.0.0.1`,
+    /// `DNS:localhost`.
     fn for_names(names: &str) -> Self {
         let home = Directory::new("authority");
         let ca = Self(home);
@@ -164,7 +164,7 @@ fn start_tls_is_required_once_it_is_set() {
 }
 
 #[test]
-fn referrals_lead_only_to_listed_servers_over_tls() {
+fn referrals_are_followed_only_to_listed_servers_over_tls() {
     let ca = TestCa::for_names("IP:127.0.0.1");
     let Some(secure) = Slapd::start_with("ldap", &(ca.slapd_settings() + TLS_ONLY)) else {
         return;

@@ -30,8 +30,8 @@ fn list(server: &Server, token: &str) -> Response {
     send_with(server, "GET", LIST, &line, b"")
 }
 
-/// Whether the token is not signed with this server's key. (If it is signed but its user is
-/// unknown, the response reports a missing permission.)
+/// Returns true if the server rejected the token's signature. A validly signed token of an unknown
+/// user gets a permission error instead.
 fn is_unknown(response: &Response) -> bool {
     response.status == 403 && response.text().contains("Code: 401")
 }
@@ -52,7 +52,8 @@ fn signing_key_is_rotated_at_run_time() {
 
     write(&home, &STANDARD.encode(keys[1]));
     until("another key", || list(&server, &tokens[1]).status == 200);
-    // On every core, and also for tokens that were used before.
+    // Repeat to reach every core. Tokens that were verified before the rotation must be rejected
+    // too.
     for _ in 0..8 {
         assert!(is_unknown(&list(&server, &tokens[0])) && is_unknown(&list(&server, &issued)));
         assert_eq!(list(&server, &tokens[1]).status, 200);
@@ -130,7 +131,7 @@ fn token_cache_returns_the_same_token() {
         assert!((1_800..=18_000).contains(&ttl_s), "{ttl_s}");
         json["accessToken"].as_str().expect("a token").to_owned()
     };
-    // The token may be replaced by the next one during the test, once.
+    // The cached token may be renewed once during the test.
     let mut tokens: Vec<String> = (0..8).map(|_| login()).collect();
     tokens.dedup();
     assert!(tokens.len() <= 2, "{tokens:?}");

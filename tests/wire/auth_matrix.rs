@@ -55,8 +55,8 @@ fn is_allowed(caller: Caller, writes: bool) -> bool {
     }
 }
 
-/// The module, a body about `dev`, and whether it writes. Every new request type must be added
-/// here.
+/// Returns a request type's client module, a body for namespace `dev`, and whether it writes. Every
+/// new request type must be added here.
 fn grpc_row(kind: Kind) -> Option<(&'static str, Value, bool)> {
     let naming = json!({
         "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
@@ -120,7 +120,7 @@ fn every_grpc_request_checks_its_permission() {
         }
     }
     assert!(checked >= 55, "{checked}");
-    // Needs no login on purpose: it is the clients' keep-alive.
+    // The health check is the clients' keep-alive, so it deliberately needs no login.
     let health = grpc(&clients[0].1, "HealthCheckRequest", &json!({}), &[]);
     assert_eq!(health["resultCode"], 200, "{health}");
 }
@@ -190,7 +190,7 @@ fn needs_only_login(path: &str) -> bool {
         "core/namespace/exist",
         "ns/service/selector/types",
         "nacre/history",
-        // They show only what the caller may read.
+        // These routes filter their results by the caller's read permissions.
         "nacre/alerts",
         "nacre/find",
         "nacre/me",

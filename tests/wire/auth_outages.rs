@@ -62,7 +62,7 @@ fn hung_ldap_server_does_not_block_local_logins() {
         http.begin("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
         (http, accept(&listener))
     };
-    // All of them wait for the directory at the same time.
+    // All four logins wait for the LDAP server concurrently.
     let pending: Vec<_> = (0..4).map(begin).collect();
     auth.user("local", "dev:*:*", "r");
     for (mut http, connection) in pending {
@@ -77,7 +77,8 @@ fn local_passwords_are_throttled_while_the_directory_is_down() {
         AuthServer::start_with(&arguments(&settings(&format!("ldap://127.0.0.1:{}", free_port()))));
     let guess =
         |number| post(&auth.server, LOGIN, &format!("username=nacos&password={number}"), "");
-    // Each 503 is delayed by a second, so the guesses are concurrent. Equal ones would count once.
+    // Each 503 is delayed by a second, so guess concurrently. The passwords differ, because
+    // identical guesses count only once.
     until("guessing is throttled", || {
         std::thread::scope(|scope| {
             let guesses = std::array::from_fn::<_, 16, _>(|at| scope.spawn(move || guess(at)));

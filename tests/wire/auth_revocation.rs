@@ -43,7 +43,7 @@ fn revocations_survive_backup_and_restore() {
 }
 
 #[test]
-fn unbound_tokens_can_be_accepted_or_rejected_altogether() {
+fn unbound_tokens_setting_accepts_or_rejects_all_such_tokens() {
     for (setting, expected) in [("accept", true), ("reject", false)] {
         let node = Node::start(&["-D".to_owned(), format!("nacre.auth.unbound-tokens={setting}")]);
         let bound = node.user("bob", "dev:*:*", "r");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
-/// Connections of each kind.
+/// Number of reader connections per test.
 const CONNECTIONS: usize = 4;
 const PUSH: &str = "NotifySubscriberRequest";
 const NOTIFY: &str = "ConfigChangeNotifyRequest";
@@ -153,7 +153,7 @@ fn listeners_are_notified_only_while_permitted() {
     publish(&writer, &fixture.writer, "d", "one");
     readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
     wait_for_push(&permitted, NOTIFY);
-    // Without another listen the notification would be repeated.
+    // Listen again, because the server otherwise repeats the notification.
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
     }

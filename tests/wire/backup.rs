@@ -10,8 +10,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// Concurrent writers; each publishes numbered configs in order, and its last number in a marker
-/// config.
+/// Number of concurrent writers. Each publishes numbered configs in order, and records its last
+/// number in a marker config.
 const WRITERS: usize = 3;
 
 fn config_client(server: &Server) -> Client {
@@ -98,7 +98,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
             assert_eq!(content(&client, &format!("w{writer}-{number}")), None);
         }
     }
-    // It is a new node with its own ids, and what is written to it is durable.
+    // The restored node has new node and cluster IDs, and writes to it are durable.
     let ids = |server: &Server| {
         let store = tool(&data(server), &["inspect", "--json"]).json();
         (store["node"].clone(), store["cluster"].clone())
@@ -154,7 +154,7 @@ fn offline_backup_works_and_corruption_is_detected() {
     // Directories that an operator has prepared may already exist.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
     fs::create_dir(restored.join("lost+found")).expect("the root of a volume");
-    // The remains of a killed restore may exist too.
+    // Leftovers of an interrupted restore may exist too.
     fs::create_dir_all(restored.join("raft.new")).expect("a folder");
     fs::write(restored.join("raft.new/log.wal"), "half").expect("written");
     restore(&backup, &restored).expect_ok();
@@ -165,7 +165,7 @@ fn offline_backup_works_and_corruption_is_detected() {
 }
 
 #[test]
-fn stale_backup_warns_on_restore_and_its_mark_is_checksummed() {
+fn stale_backup_warns_on_restore_and_stale_flag_is_checksummed() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/data/stale-backup");
     let scratch = scratch("stale");
     let [restored, edited] = ["data", "edited"].map(|name| scratch.path().join(name));
@@ -182,7 +182,7 @@ fn stale_backup_warns_on_restore_and_its_mark_is_checksummed() {
 }
 
 #[test]
-fn a_store_that_root_restores_or_recovers_belongs_to_the_owner_of_the_directory() {
+fn restore_and_recover_as_root_keep_the_directory_owner() {
     use std::os::unix::fs::{MetadataExt, chown, symlink};
     const OWNER: u32 = 65_532;
     if !rustix::process::geteuid().is_root() {

@@ -1,4 +1,4 @@
-//! Bad bodies for every route that could take one, and request heads that no server may accept.
+//! Sends malformed bodies to every route, and malformed request heads.
 
 use crate::wire::support::*;
 use flate2::Compression;
@@ -10,7 +10,7 @@ use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
 use std::io::Write;
 
-/// One byte more than any body may have, except one with a config's content.
+/// One byte over the largest body limit of routes that carry no config content.
 const LARGE_BYTES: usize = 10 * 1024 * 1024 + 1;
 
 /// Valid parameters for every route: without the bad body the request would succeed.
@@ -108,7 +108,8 @@ fn takes_content(row: &Route, method: &str) -> bool {
     method == "POST" && is_config
 }
 
-/// Sends each bad body to each route, with a query that would succeed. Returns what was accepted.
+/// Sends each bad body to each route, with a query that would succeed. Returns the requests that
+/// were wrongly accepted.
 pub fn walk_bodies(server: &Server) -> Vec<String> {
     let mut accepted = Vec::new();
     let mut http = RawConnection::connect(server);
@@ -153,7 +154,7 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
     accepted
 }
 
-/// Contents longer than any config, sent completely; and a body that never ends.
+/// Covers content over the config size limit, sent in full, and a chunked body that never ends.
 #[test]
 fn oversized_bodies_are_rejected_on_config_routes() {
     let server = shared_server();
@@ -164,11 +165,11 @@ fn oversized_bodies_are_rejected_on_config_routes() {
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
     for row in rows().iter().filter(|row| takes_content(row, methods(row.verb)[0])) {
-        // These take no form field `content`.
+        // These routes have no form field `content`.
         if row.path.ends_with("/import") || row.path.ends_with("/batch") {
             continue;
         }
-        // A review compares texts, so it takes shorter ones.
+        // The review route diffs texts, so its size limit is lower.
         let limit = if row.path.ends_with("/review") { "is 1048576" } else { "10485760" };
         let mut http = RawConnection::connect(&server);
         let response = http.request_with("POST", &target(row.path), form, &content);

@@ -15,8 +15,8 @@ use nacre_testkit::http::{Response, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::Value;
 
-/// Bound on the growth of the server's memory during the second walk: the allocator keeps a little
-/// of each size. If requests kept their head or parameters, it would be 100 times as much.
+/// Maximum memory growth while the bad bodies are sent; the allocator retains a little per size
+/// class. Leaking request heads or parameters would cost 100 times as much.
 const GROWTH_BYTES_MAX: u64 = 48 * 1024 * 1024;
 
 /// A kind of bad input.
@@ -30,7 +30,7 @@ pub enum BadInput {
     Words,
     /// Like `Words`, followed by the valid values: the first value counts.
     Repeated,
-    /// Numbers that fit no type.
+    /// Numbers that overflow every integer type.
     Large,
     /// Numbers below their range.
     Negative,
@@ -38,7 +38,7 @@ pub enum BadInput {
     Characters,
     /// Names of 2,000 characters.
     Long,
-    /// An invalid form: every route rejects it.
+    /// Malformed form encoding, which every route must reject.
     Form,
 }
 
@@ -81,7 +81,8 @@ const STRUCTURES: [&str; 7] =
 
 /// The names of the seeded objects.
 const NAMING: &str = "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
-/// Only for reading: routes that write configs read nothing but names, so they would succeed.
+/// The seeded config's name. Used only with GET: routes that write configs parse only names, so
+/// they would succeed.
 const CONFIG: &str = "dataId=seeded&group=DEFAULT_GROUP";
 /// Valid values for the other parameters.
 const VALID_PARAMS: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
@@ -188,8 +189,8 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     }
     let is_search = ends(&["/list", "/services", "/search", "/listener", "/listener/ip"])
         || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"]);
-    // Every address has a responsible node, every factor is valid, and there are no other nodes to
-    // move clients to.
+    // Any address maps to a responsible node, any load factor is valid, and there are no other
+    // nodes to move clients to.
     if ends(&["/distro/client", "/client/distro", "/smartReloadCluster"]) {
         return !matches!(input, BadInput::Words | BadInput::Repeated);
     }
@@ -202,7 +203,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
         BadInput::Negative if method == "GET" && is_search => {
             row.version() != Version::V3 || !is_paged(row.path) || row.path.contains("/auth/")
         }
-        // It reads no numbers, and missing values have defaults.
+        // Updating a service parses none of these numbers, and missing values have defaults.
         BadInput::Large | BadInput::Negative
             if method == "PUT" && row.path.ends_with("/service") =>
         {
@@ -221,14 +222,14 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     }
 }
 
-/// Routes that describe the node or everything, regardless of the query; and logins, since this
-/// server requires none.
+/// Returns true for routes that ignore the query: node-wide status and lists, and logins, because
+/// this server has authentication disabled.
 fn ignores_query(path: &str, method: &str) -> bool {
     let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
     path.contains("/health/")
         || path.contains("/prometheus")
         || path.starts_with("/v3/admin/core/state")
-        // Its key is in the path, which is valid here.
+        // This route takes its key from the path, which is valid here.
         || path.ends_with("/statuses/{key}")
         || path.ends_with("/allDomNames")
         || ends(&["/metrics", "/state", "/selector/types", "/localCache", "/namespace/list"])
@@ -311,7 +312,7 @@ impl SeededServer {
         Self { server, _publisher: publisher }
     }
 
-    /// Everything that the server lists.
+    /// Returns the server's lists and object counts, to detect changes.
     fn snapshot(&self) -> Vec<String> {
         const LISTS: [&str; 10] = [
             "v1/ns/catalog/services?withInstances=true&pageNo=1&pageSize=100",
@@ -340,10 +341,10 @@ impl SeededServer {
         state
     }
 
-    /// Waits until the server holds no memory of any request.
+    /// Waits until the server has released all request connections and buffers.
     fn wait_for_release(&self) {
         for (series, left) in [
-            // The connection that reads the metrics.
+            // One connection remains: the one that reads the metrics.
             ("nacre_http_connections", 1.0),
             ("nacre_http_calls", 0.0),
             ("nacre_http_buffered_bytes{of=\"head\"}", 0.0),

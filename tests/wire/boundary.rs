@@ -13,10 +13,10 @@ use crate::wire::support::metric;
 use nacre_testkit::random::Random;
 use nacre_testkit::server::Server;
 
-/// The name that every field has unless it is under test.
+/// Default value of every name field that is not under test.
 const NAME: &str = "b";
 
-/// The server connects to persistent instances.
+/// A loopback address, because the server connects to persistent instances for health checks.
 const IP: &str = "127.0.0.1";
 
 const NUMBERS: [&str; 12] = [
@@ -48,7 +48,7 @@ impl Values {
         let mut texts = vec![
             long.clone(),
             "a\0b".to_owned(),
-            // No power of two is a character boundary.
+            // Truncating this string at a power of two splits a UTF-8 character.
             format!("x{}", "\u{1f600}".repeat(300)),
             long[1..].to_owned(),
             format!("{long}@@{long}"),
@@ -80,7 +80,8 @@ impl Values {
     }
 }
 
-/// The first `always` values and two more, or all with `NACRE_BOUNDARY_ALL`.
+/// Picks the first `always` values and two random others, or all values if `NACRE_BOUNDARY_ALL` is
+/// set.
 fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
     if std::env::var_os("NACRE_BOUNDARY_ALL").is_some() {
         return values.to_vec();
@@ -90,7 +91,7 @@ fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
     first.iter().cloned().chain(chosen).collect()
 }
 
-/// Runs `send` against a server with the parameter check, and one without.
+/// Runs `send` against a server with parameter validation enabled, and one with it disabled.
 fn against_both(send: impl Fn(&Server, &mut Values) -> usize, requests_min: usize) {
     let mut values = Values::new();
     for is_checked in [true, false] {

@@ -1,4 +1,4 @@
-//! `nacre check-config`, and that no setting or settings file is ignored silently.
+//! Tests of `nacre check-config`. No setting or settings file may be ignored silently.
 
 use crate::wire::auth::{log_in, post};
 use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
@@ -153,7 +153,7 @@ fn files_that_only_nacos_reads_cause_warnings() {
 }
 
 #[test]
-fn the_tls_keys_of_nacos_guide_take_effect() {
+fn tls_settings_from_the_nacos_guide_take_effect() {
     let certificates = Certificates::generate();
     let [chain, key, ca] = ["server", "server-key", "authority"].map(|it| certificates.path(it));
     let lines = [
@@ -187,7 +187,7 @@ fn the_variables_of_nacos_images_are_used_or_reported() {
 }
 
 #[test]
-fn a_cluster_replaces_a_well_known_token_key_with_a_shared_durable_one() {
+fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
     let ports = [(); 3].map(|()| free_port());
     let members = ports.map(|port| format!("127.0.0.1:{port}")).join("\\n");
     let home = Home::with_properties(&format!(

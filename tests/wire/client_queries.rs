@@ -126,7 +126,8 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     let subscribed = data(&server, &format!("{V3}/subscribe/list?clientId={id}"));
     let info = json!({"clientId": null, "appName": app, "agent": agent, "address": "127.0.0.1"});
     assert_eq!(subscribed[0]["subscriberInfo"], info);
-    // A client with heartbeats, one with a persistent instance, one that polls.
+    // Also test HTTP clients: one with heartbeats, one with a persistent instance, and one that
+    // polls.
     let v1 = "/nacos/v1/ns/instance?ip=10.0.2.9&port=9&serviceName=cq_of_address";
     send_ok(&server, "POST", v1);
     send_ok(&server, "POST", &format!("{v1}_2"));
@@ -219,7 +220,7 @@ fn subscribers_are_paginated() {
     let (_socket, polls) = poller(&server, "cq_pages");
     let base = "/nacos/v1/ns/service/subscribers?serviceName";
     let all = send_ok(&server, "GET", &format!("{base}=cq_pages")).json();
-    // The searched name is a part of both service names.
+    // The search string is a substring of both service names, so both match.
     assert_eq!((&all["count"], rows(&all["subscribers"]).len()), (&json!(8), 8));
     let polled = rows(&all["subscribers"]).iter().find(|row| row["port"] != 0).expect("a poller");
     let expected = json!({
@@ -230,7 +231,7 @@ fn subscribers_are_paginated() {
     assert_eq!(*polled, expected);
     let more = send_ok(&server, "GET", &format!("{base}=DEFAULT_GROUP@@cq_pages_m")).json();
     assert_eq!((&more["count"], &more["subscribers"][0]["cluster"]), (&json!(2), &json!("a,b")));
-    // From v3 on the list is of one service.
+    // In v3, the name must match exactly, so the list covers one service.
     for v3 in ["/nacos/v3/admin", "/v3/console"] {
         let v3 = format!("{v3}/ns/service/subscribers?serviceName=cq_pages");
         let mut seen = 0;

@@ -1,4 +1,4 @@
-//! The kernel must keep no sockets of closed connections while other connections stay open.
+//! Closed connections must leave no sockets in the kernel, even while other connections stay open.
 
 use nacre_loadgen::scenario::Target;
 use nacre_loadgen::scenario::closes::{self, Plan};

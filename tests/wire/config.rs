@@ -10,12 +10,12 @@ const NOTIFY: &str = "ConfigChangeNotifyRequest";
 const SYNC: &str = "ConfigFuzzyWatchSyncRequest";
 const CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
-/// A Java config client.
+/// Connects a client that identifies as the Java SDK's config module.
 fn config_client(server: &Server) -> Client {
     client_as(server, Profile::module("config"))
 }
 
-/// A client that reports this address.
+/// Connects a config client that reports `ip` as its address.
 fn client_at(server: &Server, ip: &str) -> Client {
     client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::module("config") })
 }
@@ -137,7 +137,7 @@ fn listeners_are_notified_only_of_changes() {
     assert!(listener.next_push(QUIET).is_err(), "not listening any more");
 }
 
-/// The server waits 3 s for the ack, then 2 s, 4 s, … before it repeats.
+/// The server waits 3 s for the ack, then resends with a backoff of 2 s, 4 s, and so on.
 #[test]
 fn an_unacknowledged_notification_is_repeated() {
     let server = shared_server();
@@ -157,7 +157,7 @@ fn an_unacknowledged_notification_is_repeated() {
 /// The tenants `""` and `public` are the same. Each client gets its own spelling back, also for a
 /// config that did not exist when it began to listen.
 #[test]
-fn tenants_keep_their_spelling() {
+fn default_tenant_is_returned_in_each_clients_spelling() {
     let server = shared_server();
     let writer = config_client(&server);
     let (blank, named) = (config_client(&server), config_client(&server));
@@ -327,7 +327,6 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     assert!(watcher.next_push(QUIET).is_err());
 }
 
-/// An acknowledged write is on disk, whenever the process is killed.
 #[test]
 fn acknowledged_configs_survive_kill_9() {
     let mut server = Server::start();
@@ -353,8 +352,6 @@ fn acknowledged_configs_survive_kill_9() {
     }
 }
 
-/// A graceful shutdown keeps everything too. `command` tests that a second process on the directory
-/// is rejected.
 #[test]
 fn acknowledged_configs_survive_a_graceful_shutdown() {
     let mut server = Server::start();

@@ -84,7 +84,7 @@ fn client_metrics_are_requested_and_merged() {
     assert_eq!(status_and_code(&send(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
 }
 
-/// The queries of Python's `get_configs` and of the Go SDK's `SearchConfig`.
+/// Uses the queries sent by Python's `get_configs` and the Go SDK's `SearchConfig`.
 #[test]
 fn lists_are_searched_and_paged() {
     let server = shared_server();
@@ -303,7 +303,7 @@ fn history_records_previous_versions() {
     assert!(row["extInfo"].as_str().is_some_and(|text| text.contains("gray_rule")), "{row}");
 }
 
-/// Rows that are in a checkpoint, and rows that are still only in the log.
+/// Covers both checkpointed history rows and rows that are only in the log.
 #[test]
 fn history_outlives_a_restart() {
     let mut server = Server::start();
@@ -504,7 +504,7 @@ fn switches_published_over_grpc_apply_to_long_polls() {
     let path = format!("{CONFIGS}/listener");
     let response = send_with(&server, "POST", &path, lines, poll.as_bytes());
     assert_eq!((response.status, response.text()), (200, ""));
-    // Without the switch it is held for ten seconds.
+    // Without the switch, the poll would be held for ten seconds.
     assert!(started_at.elapsed() < std::time::Duration::from_secs(9), "{:?}", started_at.elapsed());
     let path = "/nacos/v1/cs/configs?dataId=com.alibaba.nacos.meta.switch&group=DEFAULT_GROUP";
     assert_eq!(send_ok(&server, "DELETE", path).text(), "true");

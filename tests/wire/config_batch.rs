@@ -21,7 +21,8 @@ fn md5(content: &str) -> String {
     }
 }
 
-/// An empty base is absent, and an empty content deletes.
+/// Builds a batch item. An empty `base` means that the config must not exist; an empty `content`
+/// deletes it.
 fn item(data_id: &str, base: &str, content: &str) -> Value {
     let action = if content.is_empty() { "delete" } else { "publish" };
     json!({
@@ -121,7 +122,7 @@ fn each_item_is_handled_like_a_single_write() {
 }
 
 #[test]
-fn the_typed_api_writes_all_or_none() {
+fn typed_api_batch_write_is_atomic() {
     let server = Server::start();
     let write = |namespace: &str, data_id: &str, base, content: &str| ConfigWrite {
         key: Some(Key { namespace: namespace.into(), group: "g".into(), data_id: data_id.into() }),

@@ -1,4 +1,4 @@
-//! Comments on publishes.
+//! Tests of the comments that can be attached to a config publish.
 
 use crate::wire::tool::{data, scratch, tool};
 use nacre_shards::config::entry::url_encode;
@@ -19,7 +19,7 @@ fn history(server: &Server) -> Vec<Value> {
     send_ok(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
 }
 
-/// Newest first.
+/// Returns the comments of the history rows, newest first.
 fn comments(server: &Server) -> Value {
     history(server).iter().map(|row| row["comment"].clone()).collect()
 }

@@ -81,7 +81,7 @@ fn export_is_imported_with_each_conflict_policy() {
     assert_eq!((&imported["type"], &imported["desc"]), (&json!("yaml"), &json!("it's \"a\"")));
     assert_eq!(imported["appName"], "shop");
 
-    // Only the file's second config exists, with different content.
+    // Set up the target so that only the file's second config exists, with different content.
     for data_id in ["a.yaml", "c"] {
         let path = format!("{CONFIGS}?dataId={data_id}&group=G&tenant=files-to");
         send_ok(&server, "DELETE", &path);
@@ -129,8 +129,8 @@ fn large_export_is_streamed_and_can_be_imported() {
     assert_eq!(file.header("transfer-encoding"), Some("chunked"));
     assert_eq!(file.header("content-length"), None);
     assert!(file.body.len() > 2_000_000, "{}", file.body.len());
-    // Memory besides the current chunk: the library's buffers, and pages that the allocator keeps
-    // briefly.
+    // The limit allows for the current chunk, the zip library's buffers, and pages that the
+    // allocator retains briefly.
     let grown = server.anonymous_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "{grown} bytes");
     let path = format!("{ADMIN}/import?namespaceId=files-long-to&policy=ABORT");
@@ -147,13 +147,13 @@ fn large_export_is_streamed_and_can_be_imported() {
     until("a seat is free", || send(&server, "GET", &export).status == 200);
 }
 
-/// Four clients that do not read their exports block only a fifth export.
+/// Four clients that do not read their exports use all export permits, but block nothing else.
 #[test]
 fn slow_export_readers_do_not_block_searches() {
     let server = Server::start_with(&["--cores", "0"]);
     create_namespace(&server, "files-slow");
-    // More than a socket buffers for a client that does not read, even compressed to three
-    // quarters.
+    // Random content that, even compressed to three quarters, exceeds the socket buffer of a client
+    // that does not read.
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut state = 7_u64;
     let mut letter = || {

@@ -18,7 +18,7 @@ fn target(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
-/// A publish as 1.4.8 sends it: all parameters in the body, with a trailing `&`.
+/// Publishes as the Java SDK 1.4.8 does: all parameters in the body, with a trailing `&`.
 fn publish(server: &Server, data_id: &str, content: &str, more: &str) -> Response {
     let body = format!("dataId={data_id}&content={}&group=G&{more}&", escaped(content));
     send_with(server, "POST", CONFIGS, FORM, body.as_bytes())
@@ -72,7 +72,7 @@ fn config_client(server: &Server) -> Client {
 }
 
 #[test]
-fn a_config_is_published_read_and_removed_as_1_4_8_does() {
+fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     let server = shared_server();
     let missing = send(&server, "GET", &target("http_life", ""));
     assert_eq!((missing.status, missing.text()), (404, "config data not exist\n"));
@@ -262,7 +262,7 @@ fn short_poll_returns_changes_in_headers() {
     assert_eq!((silent.text(), silent.header("probe-modify-response")), ("", None));
 }
 
-/// Listeners over HTTP and gRPC are notified of changes made over the other.
+/// A change made over HTTP notifies gRPC listeners, and vice versa.
 #[test]
 fn http_and_grpc_share_the_same_configs() {
     let server = shared_server();
@@ -389,7 +389,7 @@ fn content_is_limited_to_exactly_10_mib() {
         (400, "caused: invalid content, over 10485760;")
     );
     send_ok(&server, "DELETE", &target("http_large", ""));
-    // A body that is announced as longer than any content can be is not read.
+    // If `Content-Length` exceeds the limit, the request is rejected without reading the body.
     let head = format!("POST {CONFIGS} HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n");
     let mut http = RawConnection::connect(&server);
     http.send(head.as_bytes());
@@ -397,7 +397,7 @@ fn content_is_limited_to_exactly_10_mib() {
 }
 
 #[test]
-fn a_publish_keeps_absent_tags_and_application_and_clears_empty_ones() {
+fn publish_keeps_omitted_tags_and_app_name_and_clears_empty_ones() {
     let server = shared_server();
     let config = "/nacos/v3/admin/cs/config?dataId=attributes&groupName=G";
     let attributes = || {

@@ -16,7 +16,7 @@ const MESSAGE_BYTES_MAX: usize = 10 << 20;
 const SETUP_ACK_MAX: Duration = Duration::from_millis(100);
 
 #[test]
-fn server_check_works_before_any_stream_and_names_the_peer() {
+fn server_check_works_before_setup_and_returns_the_peer_address() {
     let server = shared_server();
     let client = unary_client(&server);
     let id = client.connection_id().unwrap();
@@ -24,7 +24,7 @@ fn server_check_works_before_any_stream_and_names_the_peer() {
     assert!(millis.parse::<u64>().unwrap() > 1_600_000_000_000, "{id}");
     assert_eq!(peer, format!("127.0.0.1_{}", client.local_addr().port()));
     assert!(client.server_check().unwrap().support_ability_negotiation);
-    // The body is not even parsed (section 4, row 2).
+    // The body of a `ServerCheckRequest` is not parsed, so invalid JSON is accepted.
     let response = client.call_raw("ServerCheckRequest", b"no json", &[]).unwrap();
     assert_eq!(response.json().unwrap()["connectionId"], id);
 }
@@ -36,7 +36,8 @@ fn connection_id_is_stable_and_unique() {
     assert_ne!(first.connection_id(), second.connection_id());
     let again = call(&first, "ServerCheckRequest", &json!({}));
     assert_eq!(again.json().unwrap()["connectionId"], first.connection_id().unwrap());
-    // A second setup changes nothing (1.4): no second acknowledgement, the client stays.
+    // A second setup is ignored (`grpc-protocol.md` 1.4): it is not acknowledged, and the client
+    // stays connected.
     first.send_on_stream("ConnectionSetupRequest", br#"{"labels":{"module":"config"}}"#).unwrap();
     first.health_check().unwrap();
     first.register(&service("conformance-second-setup"), &instance("10.0.0.1", 1, &[])).unwrap();
@@ -57,7 +58,7 @@ fn health_check_is_301_before_setup_and_success_after() {
 }
 
 #[test]
-fn unknown_types_are_302_even_unregistered() {
+fn unknown_request_types_get_302_even_before_setup() {
     let server = shared_server();
     for client in [unary_client(&server), client(&server)] {
         for kind in [
@@ -78,7 +79,7 @@ fn unknown_types_are_302_even_unregistered() {
 }
 
 #[test]
-fn requests_without_a_handler_are_302_and_only_working_abilities_are_announced() {
+fn unhandled_requests_get_302_and_only_implemented_abilities_are_listed() {
     let server = shared_server();
     let client = client(&server);
     for kind in ["LockNotificationRequest", "PushAckRequest"] {
@@ -122,7 +123,7 @@ fn cluster_types_on_the_sdk_port_are_502() {
 }
 
 #[test]
-fn bad_json_is_502() {
+fn malformed_json_gets_error_502() {
     let server = shared_server();
     let client = client(&server);
     let deep = format!(r#"{{"serviceName":{}1{}}}"#, "[".repeat(50_000), "]".repeat(50_000));
@@ -162,7 +163,7 @@ fn unknown_keys_numeric_strings_and_derived_keys_are_accepted() {
 #[test]
 fn a_setup_with_an_ability_table_even_empty_is_acknowledged_within_100_ms() {
     let server = shared_server();
-    // The best of several: a busy machine may delay any one of them.
+    // Take the fastest of ten attempts, because a busy machine may delay any of them.
     let best = (0..10).map(|_| setup_ack_after(&server)).min().unwrap();
     assert!(best <= SETUP_ACK_MAX, "{best:?}");
 }
@@ -202,7 +203,7 @@ fn a_setup_without_an_ability_table_gets_no_acknowledgement() {
 }
 
 #[test]
-fn only_naming_and_ai_connections_publish() {
+fn only_naming_and_ai_connections_can_register_instances() {
     let server = shared_server();
     for (module, is_allowed) in [("naming", true), ("ai", true), ("config", false), ("lock", false)]
     {
@@ -245,7 +246,7 @@ fn unexpected_stream_messages_are_ignored() {
 }
 
 #[test]
-fn eleven_mib_are_resource_exhausted_and_the_connection_stays_usable() {
+fn oversized_message_is_rejected_and_the_connection_stays_usable() {
     let server = shared_server();
     let client = client(&server);
     let body = vec![b' '; 11 << 20];
@@ -375,7 +376,7 @@ fn ids_are_unique_among_concurrent_clients() {
 }
 
 #[test]
-fn both_ip_families_are_served() {
+fn ipv4_and_ipv6_clients_are_served() {
     let server = Server::start_with(&["-D", "nacos.remote.grpc.listen.ip=127.0.0.1,::1"]);
     let address =
         std::net::SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, server.grpc_address().port()));
@@ -411,7 +412,7 @@ fn gzip_requests_get_uncompressed_responses() {
 }
 
 #[test]
-fn expired_deadline_returns_status_4() {
+fn expired_deadline_returns_deadline_exceeded() {
     let server = shared_server();
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let block = header_block_with("/Request/request", &[("grpc-timeout", "200m")]);
@@ -421,8 +422,8 @@ fn expired_deadline_returns_status_4() {
     until_metric(&server, r#"nacre_refusals_total{class="deadline"}"#, 1.0);
 }
 
-/// Calls of a client with Nagle's algorithm, and how many of the last ones are measured: the kernel
-/// acknowledges a connection's first segments immediately anyway.
+/// Number of calls made with Nagle's algorithm enabled. Only the last `NAGLE_MEASURED` are
+/// measured, because the kernel acknowledges a connection's first segments immediately anyway.
 const NAGLE_CALLS: u32 = 200;
 const NAGLE_MEASURED: usize = 100;
 /// Half of the kernel's minimum delayed-ACK timeout.

@@ -82,7 +82,7 @@ fn review_previews_the_effect_of_a_publish() {
 }
 
 #[test]
-fn a_gray_release_is_merged_with_what_was_published_after_it_began() {
+fn gray_release_is_merged_with_later_publishes() {
     let server = shared_server();
     let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", "promoted")];
     let release = |content| {
@@ -98,12 +98,12 @@ fn a_gray_release_is_merged_with_what_was_published_after_it_began() {
     assert_eq!(merged("a: 1\nb: 1\nc: 2\n"), json!([{"text": "a: 1\nb: 1\nc: 2\n"}]));
     publish(&server, "public", "promoted", "a: 5\nb: 1\nc: 1\n", "");
     publish(&server, "public", "promoted", "a: 5\nb: 5\nc: 1\n", "");
-    // An edit of the release does not move its base.
+    // Editing the gray release does not change its merge base.
     release("a: 1\nb: 1\nc: 3\n");
     assert_eq!(merged("a: 1\nb: 1\nc: 3\n"), json!([{"text": "a: 5\nb: 5\nc: 3\n"}]));
     assert_eq!(merged("a: 1\nb: 1\nc: 2\n"), Value::Null, "no longer the release's content");
 
-    // The release has adopted a change that is then rolled back.
+    // The gray release includes a change that has since been rolled back in the main config.
     publish(&server, "public", "promoted", "a: 1\nb: 1\nc: 1\n", "");
     release("a: 5\nb: 1\nc: 3\n");
     let expected = json!([{"mine": "a: 5\n", "theirs": "a: 1\n"}, {"text": "b: 1\nc: 3\n"}]);
@@ -116,7 +116,7 @@ fn a_gray_release_is_merged_with_what_was_published_after_it_began() {
 }
 
 #[test]
-fn a_merge_is_the_same_on_a_server_that_is_paused() {
+fn merge_result_is_unaffected_by_process_pauses() {
     let server = Server::start();
     let text = |edited: &[usize]| -> String {
         (0..2_000).map(|at| format!("key{at}: {}\n", edited.contains(&at))).collect()
@@ -128,7 +128,7 @@ fn a_merge_is_the_same_on_a_server_that_is_paused() {
     assert_eq!(expected["merge"], json!([{"text": text(&[10, 500, 1_500, 1_990])}]));
     std::thread::scope(|scope| {
         let reviews = scope.spawn(|| [(); 3].map(|()| review(&server, "long", &sent)));
-        // As a container's CPU limit does.
+        // Pause and resume the server, as a container's CPU limit does.
         for _ in (0..30).take_while(|_| !reviews.is_finished()) {
             send_signal(server.pid(), Signal::STOP);
             std::thread::sleep(std::time::Duration::from_millis(30));
@@ -189,7 +189,7 @@ fn search_covers_only_readable_configs() {
         (vec!["there/pay.yaml".into()], &json!(3))
     );
 
-    // Page by page, and in contents.
+    // Test pagination, then search in config contents.
     let first = find(&[("text", "only"), ("pageSize", "1")], &auth.admin);
     assert_eq!(names(&first["configs"]), ["here/only-here"]);
     let next = first["next"].as_str().expect("there is more");

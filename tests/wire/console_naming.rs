@@ -131,7 +131,7 @@ fn encoded(query: &str) -> String {
 fn instances_are_filtered_and_keep_their_order_when_disabled() {
     let server = Server::start();
     let provider = client(&server);
-    // More instances than are listed inline on the core.
+    // Register more instances than the core lists inline.
     let zone = |port| [("Zone", if port % 100 == 0 { "East" } else { "west" })];
     let all: Vec<_> = (1..=300).rev().map(|port| instance("10.0.0.1", port, &zone(port))).collect();
     provider.batch_register(&service("large"), &all).expect("register");

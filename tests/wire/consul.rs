@@ -35,7 +35,7 @@ fn probe_often(server: &Server) {
     set_switch(server, "httpHealthParams", "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
 }
 
-/// What daprd sends. Its ID is `{app}-{check_port}`.
+/// Builds a registration as daprd sends it, with the ID `{app}-{check_port}`.
 fn registration(app: &str, port: u16, check_port: u16) -> Value {
     let url = format!("http://127.0.0.1:{check_port}/v1.0/healthz?appid={app}");
     json!({
@@ -93,7 +93,7 @@ pub fn watch(server: &Server, target: &str, previous: &Response, token: &str) ->
     let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");
     http.begin("GET", &format!("{target}&index={}", index(previous)), &headers, b"");
-    // Gives a query that does not block the time to respond with the old state.
+    // Wait, so that a query that wrongly does not block has time to return the old state.
     std::thread::sleep(QUIET);
     http
 }
@@ -350,7 +350,7 @@ fn the_quota_and_the_limits_of_queries_apply() {
 }
 
 #[test]
-fn the_clusters_of_old_check_ports_are_reused() {
+fn the_clusters_of_unused_check_ports_are_reused() {
     let server = start(&[]);
     disable_checks(&server);
     register(&server, &registration("orders", 1, 1));
@@ -384,7 +384,7 @@ fn only_dead_sidecars_are_removed() {
     until("the dead sidecar is removed", || !ports(&server, "orders").contains(&3));
     assert_eq!(ports(&server, "orders"), [1, 2, dead.number().into()]);
 
-    // Another process has the address of the failing sidecar.
+    // Register another service whose check uses the failing sidecar's address.
     let check = json!({"TCP": format!("127.0.0.1:{}", failing.port()), "Status": "passing"});
     register(&server, &with(registration("billing", 4, 0), "/Checks/0", check));
     until("the replaced sidecar is removed", || !ports(&server, "orders").contains(&2));
@@ -401,7 +401,7 @@ fn registrations_checks_and_indexes_survive_a_restart() {
     let latest = send_ok(&server, "GET", &target);
     server.kill();
     server.respawn();
-    // Accepted even if the node is still replaying its log.
+    // A registration is accepted even while the node is still replaying its log.
     until("the port opens", || TcpStream::connect(("127.0.0.1", server.http_port())).is_ok());
     register(&server, &registration("early", 2, sidecar.port()));
     let mut watcher = watch(&server, &target, &latest, "");

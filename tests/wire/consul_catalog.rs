@@ -183,7 +183,7 @@ fn each_user_sees_only_the_services_that_it_may_read() {
 }
 
 #[test]
-fn a_burst_with_one_password_is_served() {
+fn concurrent_requests_with_the_same_password_all_succeed() {
     let auth = AuthServer::start_with(&[ENABLED, ["--cores", "0"]].concat());
     auth.admin_ok("POST", "/nacos/v3/auth/user", "username=dapr&password=dapr-pw");
     let mut sidecars: Vec<_> = (0..150).map(|_| RawConnection::connect(&auth.server)).collect();

@@ -17,7 +17,7 @@ fn plugin_get(http: &mut RawConnection, call: &str) -> Value {
 }
 
 #[test]
-fn the_plugin_finds_names_and_their_instances() {
+fn coredns_plugin_gets_service_names_and_instances() {
     let server = shared_server();
     for instance in ["coredns_a&ip=10.0.0.1&port=80&weight=2.5", "coredns_b&ip=10.0.0.2&port=81"] {
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName={instance}"));

@@ -12,7 +12,7 @@ enum Expected {
     Text(&'static str),
     /// JSON with at least these fields.
     Json(Value),
-    /// A status, and a part of the text.
+    /// An error status, and a substring of the body.
     Rejection(u16, &'static str),
 }
 
@@ -491,7 +491,7 @@ fn common_curl_options_are_supported() {
     assert_eq!(std::fs::read(&copy).expect("a copy").len(), 1_500_000);
     let parts = format!("curl -X POST {url} -F content=short -F 'type=text'");
     assert_reply(&parts, &run(&server, &parts, ""), &Text("true"));
-    // It offers an upgrade to HTTP/2 and continues with HTTP/1.1.
+    // curl offers an upgrade to HTTP/2, and the server continues with HTTP/1.1.
     let upgrade = format!("curl --http2 {url}");
     assert_reply(&upgrade, &run(&server, &upgrade, ""), &Text("short"));
     let chunked = format!("curl -X POST {url} -H 'Transfer-Encoding: chunked' -d content=chunked");

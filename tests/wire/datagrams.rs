@@ -23,7 +23,7 @@ fn poll(server: &Server, service: &str, port: u16, agent: &str) -> Value {
     send_with(server, "GET", &path, agent, b"").json()
 }
 
-/// The next datagram: its number, and how many hosts are in its list.
+/// Receives the next datagram. Returns its `lastRefTime` and the number of hosts in it.
 fn next_datagram(socket: &UdpSocket) -> Option<(u64, usize)> {
     let mut bytes = [0; 65_536];
     let (length, from) = socket.recv_from(&mut bytes).ok()?;
@@ -79,7 +79,7 @@ fn polling_client_is_notified_of_changes() {
 }
 
 #[test]
-fn only_supporting_clients_get_datagrams() {
+fn only_clients_that_support_udp_push_get_datagrams() {
     let server = Server::start();
     let client = socket("127.0.0.1");
     let port = client.local_addr().unwrap().port();
@@ -93,7 +93,7 @@ fn only_supporting_clients_get_datagrams() {
     assert_eq!(metric(&server, "nacre_pollers"), 0.0);
 }
 
-/// The poll came from 127.0.0.1 and names 127.0.0.3.
+/// The poll comes from 127.0.0.1 but gives 127.0.0.3 as the client address.
 #[test]
 fn datagrams_cannot_be_directed_at_another_address() {
     let server = Server::start();

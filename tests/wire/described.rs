@@ -58,7 +58,7 @@ fn parameters_of(operation: &Value) -> Vec<Parameter> {
     all
 }
 
-/// Whether it requires a header or a file, which this test does not send.
+/// Returns true if the operation requires a header or a file, which this test does not send.
 fn requires_more(operation: &Value) -> bool {
     let mut parameters = operation["parameters"].as_array().into_iter().flatten();
     let multipart = &operation["requestBody"]["content"]["multipart/form-data"];

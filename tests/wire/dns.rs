@@ -238,7 +238,7 @@ fn srv_targets_are_resolvable() {
 }
 
 #[test]
-fn nxdomain_is_returned_only_when_certain() {
+fn nxdomain_is_returned_only_after_warm_up_and_for_absent_names() {
     let node = Node::start(&[]);
     let first = node.resolve("nobody.nacos", A);
     assert_eq!((first.code, first.record_data(1, SOA).len()), (SERVFAIL, 0), "it has just started");
@@ -295,7 +295,7 @@ fn an_alias_in_the_zone_is_followed_once() {
 }
 
 #[test]
-fn responses_copy_do_and_cd_and_errors_have_an_opt_record() {
+fn responses_echo_do_and_cd_bits_and_errors_have_an_opt_record() {
     let node = Node::start(&[]);
     for (opcode, code) in [(0, NO_ERROR), (5, NOTIMP)] {
         let mut query = query("nacos", SOA, Some(4_096));
@@ -308,7 +308,7 @@ fn responses_copy_do_and_cd_and_errors_have_an_opt_record() {
 }
 
 #[test]
-fn the_parents_of_served_names_exist() {
+fn parent_domains_of_served_names_return_noerror() {
     let node = Node::start(&["-D", "nacre.dns.namespaces=dev_1"]);
     for name in ["dev_1.nacos", "shop.dev_1.nacos", "0.1.nacos"] {
         assert_eq!(node.resolve(name, A).code, NO_ERROR, "{name}");
@@ -368,7 +368,7 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
 }
 
 #[test]
-fn connections_have_limits() {
+fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     let node = Node::start(&["-D", "nacre.cores=0", "-D", "nacre.shards=1"]);
     // An oversized query closes its connection.
     let mut long = TcpStream::connect(node.dns).expect("connect");
@@ -449,7 +449,7 @@ fn other_names_are_forwarded_only_if_configured() {
     assert_eq!(node.send(&non_recursive).code, REFUSED, "the client wants no recursion");
 }
 
-/// A node that was killed has its previous state from its first response on.
+/// After a kill, the node serves its saved instances from its first successful response on.
 #[test]
 fn restart_never_reports_a_service_as_missing() {
     let mut node = Node::start(&[]);
@@ -479,7 +479,7 @@ fn restart_never_reports_a_service_as_missing() {
 }
 
 #[test]
-fn the_keys_of_nacos_select_the_port_the_names_and_the_ttl() {
+fn nacos_dns_settings_set_port_domain_and_ttl() {
     let dns = SocketAddr::from(([127, 0, 0, 1], free_port()));
     let port = format!("port={}", dns.port());
     let settings =

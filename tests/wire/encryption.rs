@@ -177,7 +177,8 @@ fn clones_and_imports_keep_the_key_of_ciphertext() {
     assert_eq!(report(&cloned).1["succCount"], 1);
     assert_eq!(state("cipher-kms-copy"), json!(["first", "key-1"]));
 
-    // An archive has no keys.
+    // An export archive contains no data keys, so importing it must not replace different
+    // ciphertext.
     let archive = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public")).body;
     publish_over_grpc(&client, id, "second", "key-2");
     let target = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");

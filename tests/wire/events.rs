@@ -43,7 +43,7 @@ impl EventReader {
         }
     }
 
-    /// Reads the position after the last event.
+    /// Reads the resume token that follows the last event.
     fn position(mut self) -> String {
         let line = self.lines.next().expect("it follows the events").expect("text");
         let value: Value = serde_json::from_str(&line).expect("JSON");
@@ -112,7 +112,8 @@ fn invalid_requests_are_rejected_with_a_reason() {
     tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
     let mut readers: Vec<_> = (0..4).map(|_| EventReader::start(&server, &[])).collect();
     until("four follow", || {
-        // This command may have connected before the last reader, which was then rejected.
+        // This command may have taken the fourth slot before a reader did, so restart any reader
+        // that was rejected.
         let output = tool(&data, &["events", "--after", "dance"]);
         for reader in &mut readers {
             if reader.child.try_wait().expect("its state").is_some() {

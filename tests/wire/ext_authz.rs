@@ -78,7 +78,7 @@ fn policy_applies_to_its_namespace_on_every_api() {
     let wide = auth.user("wide", "*:*:*", "rw");
     let client = client_as(server, Profile::module("config"));
     publish_all(&client, &boss);
-    // Nacos' gRPC.
+    // Check Nacos' gRPC API.
     let query = |name: &str, tenant: &str, token: &str| {
         let query = json!({"dataId": name, "group": "G", "tenant": tenant});
         grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", token)])
@@ -95,7 +95,7 @@ fn policy_applies_to_its_namespace_on_every_api() {
     let changed = changed["changedConfigs"].as_array().expect("a list").clone();
     assert_eq!(changed.len(), 1, "{changed:?}");
     assert_eq!(changed[0]["dataId"], "open");
-    // HTTP of 1.x, of 3.x, and of the console.
+    // Check the v1, v3 and console HTTP APIs.
     for path in [
         "/nacos/v1/cs/configs?group=G&tenant=shop&dataId=",
         "/nacos/v3/client/cs/config?groupName=G&namespaceId=shop&dataId=",
@@ -108,8 +108,7 @@ fn policy_applies_to_its_namespace_on_every_api() {
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=shop&ip=192.0.2.9&port=1";
     assert_eq!(send(server, "POST", register, "", &dev).status, 403);
     assert_eq!(send(server, "POST", register, "", &boss).status, 200);
-    // A request that names no single config returns nothing from a namespace that is denied as a
-    // whole.
+    // A search omits results from a namespace that the policy denies as a whole.
     let find = "/nacos/v3/console/nacre/find?text=closed";
     let is_found = |token: &str| send(server, "GET", find, "", token).text().contains("\"shop\"");
     assert_eq!((is_found(&dev), is_found(&boss)), (false, true));
@@ -148,7 +147,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
             let path = format!("/nacos/v1/ns/instance/list?serviceName=s&namespaceId={namespace}");
             http::send(&server, "GET", &path)
         };
-        // The port is closed.
+        // The policy service is not listening.
         let response = list("shop");
         assert_eq!(response.status, status, "{}", response.text());
         if status == 503 {

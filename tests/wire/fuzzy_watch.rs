@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 const SYNC: &str = NamingFuzzyWatchSyncRequest::NAME;
 const CHANGE: &str = NamingFuzzyWatchChangeNotifyRequest::NAME;
-/// The earliest time for the first message of an initial synchronisation, and for its last message
-/// after the batches (18).
+/// Minimum delays of an initial sync: before its first batch, and between the batches and the
+/// finish message (`naming.md` 18).
 const SYNC_AFTER: Duration = Duration::from_millis(1_000);
 const FINISH_AFTER: Duration = Duration::from_millis(500);
 
@@ -179,7 +179,7 @@ fn incomplete_pattern_returns_400() {
 }
 
 #[test]
-fn the_twenty_first_pattern_is_50310() {
+fn exceeding_the_pattern_limit_returns_50310() {
     let server = Server::start();
     let client = client(&server);
     for number in 0..20 {

@@ -11,7 +11,7 @@ use nacre_testkit::server::Server;
 use std::net::TcpStream;
 
 #[test]
-fn clients_get_a_reset_and_the_exit_code_is_0() {
+fn shutdown_sends_connect_reset_and_exits_with_0() {
     let mut server = Server::start();
     let clients: Vec<_> = (0..8).map(|_| client(&server)).collect();
     server.send_sigterm();
@@ -63,7 +63,7 @@ fn disconnects_during_shutdown_change_no_list() {
         publisher.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
         publisher.kill();
     }
-    // All pushes up to the end of the connection.
+    // Read all pushes until the connection closes.
     let mut got_reset = false;
     while let Ok(push) = watcher.next_push(WAIT) {
         got_reset |= push.kind == reset;
@@ -77,7 +77,7 @@ fn disconnects_during_shutdown_change_no_list() {
 }
 
 #[test]
-fn open_connections_are_served_and_new_ones_are_refused() {
+fn shutdown_serves_open_connections_and_refuses_new_ones() {
     let mut server = Server::start();
     let client = client(&server);
     client.set_ack_mode(AckMode::Manual);

@@ -49,7 +49,7 @@ fn wait_notified(client: &Client) {
 fn a_release_reaches_the_listeners_whose_labels_match() {
     let (server, id) = (shared_server(), "gray-listeners");
     let north = labelled(&server, &[("app_zone", "north")]);
-    // Only labels with the prefix are the application's.
+    // Only labels with the `app_` prefix are matched, so the plain `zone` label is ignored.
     let south = labelled(&server, &[("app_zone", "south"), ("zone", "north")]);
     publish_formal(&server, id);
     let formal = query(&north, id)["md5"].clone();
@@ -164,7 +164,7 @@ fn releases_are_limited_and_are_removed_by_their_exact_name() {
 }
 
 #[test]
-fn a_release_outlives_its_config_and_the_history_names_it() {
+fn gray_release_survives_config_deletion_and_appears_in_history() {
     let server = Server::start();
     publish_formal(&server, "d");
     assert_eq!(publish(&server, "d", "north", "zone=north", 0).status, 200);

@@ -164,7 +164,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
         assert_eq!(bare.status, 400);
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
     }
-    // A config that may not be published is reported by its name.
+    // A config with an invalid name is reported by name, with the reason.
     let odd = zip_archive(&[
         (".metadata.yml", b"metadata:\n- {dataId: a b, group: G, type: text}\n"),
         ("G/a b", b"x"),

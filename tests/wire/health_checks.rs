@@ -85,7 +85,7 @@ fn http_check_expects_200_on_the_cluster_port() {
 #[test]
 fn unchecked_instances_keep_their_health_and_are_counted() {
     // Loopback addresses are checked only if the server listens only on loopback, as it does here.
-    // This address is never checked, although it also reaches this host.
+    // 0.0.0.0 is never checked, although it also reaches this host.
     let server = Server::start();
     let name = service("unchecked");
     for (ip, port) in [("0.0.0.0", 80), ("0.0.0.0", 81), ("host.example", 80)] {
@@ -95,7 +95,8 @@ fn unchecked_instances_keep_their_health_and_are_counted() {
     until_metric(&server, &unchecked("address_forbidden"), 2.0);
     until_metric(&server, &unchecked("name_not_address"), 1.0);
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
-    // The cluster's health is set manually.
+    // With the checker `NONE`, health is set manually, so the instances no longer count as
+    // unchecked.
     set_checker(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
     until("nobody is to be checked", || metric(&server, &unchecked("address_forbidden")) == 0.0);
 }

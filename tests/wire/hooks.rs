@@ -60,7 +60,7 @@ impl Event {
         self.header("webhook-id")
     }
 
-    /// Empty if the header is missing.
+    /// Returns a header's value, or an empty string if it is missing.
     fn header(&self, name: &str) -> &str {
         self.request.header(name).unwrap_or_default()
     }
@@ -77,7 +77,7 @@ fn summary(event: &Value) -> (&str, bool, &str) {
 }
 
 #[test]
-fn records_and_private_resources_of_the_ai_registry_have_no_events() {
+fn ai_records_and_private_resources_trigger_no_webhook() {
     let (receiver, server) = Receiver::with_node(&[]);
     for (method, operation) in [
         ("POST", "draft?template=secret"),
@@ -202,7 +202,7 @@ fn informational_responses_do_not_count_as_the_status() {
 }
 
 #[test]
-fn the_request_matches_the_url_and_ignores_proxy_variables() {
+fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
     for (host, rest, expected) in [
         ("127.0.0.1", "?token=t", "/?token=t"),
         ("localhost", "/a%2Fb?token=t#fragment", "/a%2Fb?token=t"),

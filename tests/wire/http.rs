@@ -32,7 +32,7 @@ fn health_paths_return_200() {
 }
 
 #[test]
-fn the_state_names_mode_version_and_port() {
+fn state_endpoint_reports_mode_version_and_port() {
     let server = shared_server();
     let state = send(&server, "GET", "/nacos/v3/admin/core/state").json();
     assert_eq!(state["data"]["startup_mode"], "standalone");
@@ -87,7 +87,7 @@ fn every_line_of_the_metrics_parses_in_both_formats() {
     }
 }
 
-/// The family a series belongs to: its own name, or that without the suffix of its kind.
+/// Returns the metric family of a series: its name, without any type suffix such as `_bucket`.
 fn family<'a>(page: &str, name: &'a str) -> &'a str {
     let declared = |name: &str| page.contains(&format!("# TYPE {name} "));
     let suffixes = ["_bucket", "_sum", "_count", "_total"];

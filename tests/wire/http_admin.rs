@@ -31,7 +31,7 @@ fn updated_metadata_overrides_registered_metadata() {
     assert_eq!(host(&server, "laid")["metadata"], expected);
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=9"));
     assert_eq!(host(&server, "laid")["metadata"], json!({"a": "9", "b": "2", "c": "2"}));
-    // It also overrides the metadata of ephemeral instances.
+    // An update also overrides what the client of an ephemeral instance registers.
     let client = client(&server);
     let name = service("laid_over_clients");
     client.register(&name, &instance("10.0.0.1", 80, &[("a", "1")])).unwrap();
@@ -181,7 +181,6 @@ fn catalogs_list_ephemeral_and_persistent_services() {
     assert_eq!((&page["count"], &page["list"][0]["healthy"]), (&json!(1), &json!(false)));
 }
 
-/// The console shows which clients have received a change.
 #[test]
 fn delivery_reports_which_clients_are_up_to_date() {
     let server = shared_server();

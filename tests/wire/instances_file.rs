@@ -1,4 +1,4 @@
-//! The `instances` file: what a change costs, and what is loaded after a kill.
+//! Tests of the `instances` file: bytes written per change, and what is loaded after a kill.
 
 use crate::wire::support::*;
 use nacre_client::{Client, addresses, instance};
@@ -73,7 +73,7 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
         [(torn, "127.0.1.2:80"), (flipped, "127.0.1.2:80"), (zeros, "127.0.1.3:80")]
     {
         fs::write(path(&server), bytes).expect("damage the file");
-        // A kill during a snapshot leaves this behind.
+        // Simulate the partial file left by a kill during a snapshot.
         fs::write(path(&server).with_extension("part"), b"nacre inst").expect("a partial file");
         server.start_again();
         assert_eq!(listed(&server, "s"), [expected]);

@@ -1,4 +1,5 @@
-//! Every limit that a client can reach: the response, and its counter on the metrics page.
+//! Tests of every limit that a client can reach. Each checks the response and the limit's counter
+//! in the metrics.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -12,11 +13,11 @@ use std::io::{Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Streams a client may have open (`src/transport/http2/limits.rs`).
+/// Maximum concurrent streams per connection (`src/transport/http2/limits.rs`).
 const STREAMS_MAX: u32 = 256;
-/// Subscriptions and publications of one connection (`shards/src/limits.rs`).
+/// Maximum subscriptions, and maximum publications, per connection (`shards/src/limits.rs`).
 const PER_CONNECTION_MAX: usize = 50_000;
-/// Fuzzy watches of one connection.
+/// Maximum fuzzy watches per connection.
 const FUZZY_WATCHES_MAX: usize = 64;
 const REFUSED_STREAM: u32 = 7;
 
@@ -239,7 +240,7 @@ fn rejection_at_a_limit_is_delayed_by_a_second() {
     let started_at = std::time::Instant::now();
     let error = client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(503), "{error}");
-    // The delay is back-pressure (4, after row 8).
+    // The server delays the rejection as backpressure (`grpc-protocol.md` 4).
     assert_lasted(started_at.elapsed(), Duration::from_secs(1));
 }
 

@@ -91,7 +91,7 @@ fn rate_limit_holds_across_all_cores() {
         let before = metric(&server, passed);
         let end = Duration::from_millis(PERIODS * 1_000 - 300);
         std::thread::scope(|scope| {
-            // A rejected writer waits for a second.
+            // Many writers are needed, because each rejection blocks a writer for a second.
             for _ in 0..250 {
                 scope.spawn(|| {
                     let mut http = RawConnection::connect(&server);
@@ -108,7 +108,7 @@ fn rate_limit_holds_across_all_cores() {
         assert!(count <= 1.05 * MAX * periods as f64, "{count} requests in {periods} periods");
         count / (MAX * PERIODS as f64)
     };
-    // Writers that are descheduled miss a period.
+    // Retry, because descheduled writers can miss a period.
     until("the limit is used in full", || share() >= 0.95);
 }
 

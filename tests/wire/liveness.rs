@@ -32,7 +32,7 @@ fn silent_client_is_kept_if_it_responds_to_detection() {
     let started_at = Instant::now();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let at = wait_for_detection(&client);
-    // Not before the idle time is over.
+    // The detection request must not be sent before the idle time has passed.
     assert_lasted(at.duration_since(started_at), Duration::from_millis(IDLE_MS));
     // Each response keeps the client for one more idle period. The loop runs longer than a dead
     // client would survive.
@@ -65,7 +65,7 @@ fn unresponsive_client_is_removed_with_its_instances() {
 }
 
 #[test]
-fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
+fn requests_keep_a_client_alive_but_server_checks_do_not() {
     let server = quick_server();
     let service = service("activity");
     let started_at = Instant::now();
@@ -74,8 +74,8 @@ fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
     checks.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let watcher = client(&server);
     let (mut last_call, mut pauses) = (started_at, 0);
-    // A client that makes calls gets no detection request; one that only sends ServerCheck counts
-    // as silent (8).
+    // A client that makes calls gets no detection request. One that sends only `ServerCheckRequest`
+    // counts as idle (`grpc-protocol.md` 8).
     until("the silent one is gone", || {
         let previous = std::mem::replace(&mut last_call, Instant::now());
         calls.health_check().unwrap();
@@ -85,7 +85,7 @@ fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
     });
     assert_lasted(started_at.elapsed(), DETECTION_TIMEOUT);
     let pushes = calls.drain_pushes();
-    // The test itself may have been descheduled for an idle time.
+    // Allow one detection for each idle period during which the test itself was descheduled.
     pauses += last_call.elapsed().as_millis() / u128::from(IDLE_MS);
     let detections = pushes.iter().filter(|push| push.kind == "ClientDetectionRequest").count();
     assert!(detections as u128 <= pauses, "{pushes:?}");

@@ -41,7 +41,7 @@ fn register_unhealthy(client: &Client, token: &str, (namespace, group): (&str, &
 }
 
 #[test]
-fn a_small_node_lists_all_its_configs() {
+fn node_at_its_memory_limit_can_list_all_its_configs() {
     let limit = [(DATA_LIMIT, "134217728")];
     let server = Server::start_in(Directory::new("lists"), &["-D", "nacre.shards=1"], &limit);
     let mut statuses = (0..200).map(|batch| publish_batch(&server, "", ("public", "g"), batch));

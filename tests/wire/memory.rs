@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub const MB: usize = 1_000_000;
-/// Each shard takes part of a memory limit, and the tests' sizes assume two.
+/// Sets two shards. Each shard uses part of the memory limit, and the tests' sizes assume two.
 pub const TWO_SHARDS: &str = "nacre.shards=2";
 const EXHAUSTED: &str = "memory budget is exhausted";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
@@ -144,7 +144,7 @@ fn instances_and_their_lists_stay_within_the_limit() {
 #[test]
 fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
     let mut server = limited_server();
-    // Each of these characters takes six bytes in memory.
+    // Each control character is stored as a six-byte escape.
     let escaped = fill_with_configs(&server, "e", &"%01x".repeat(MB / 2));
     let client = client(&server);
     let remove = |number| {
@@ -180,7 +180,7 @@ fn a_clone_copies_one_config_at_a_time() {
 #[test]
 fn unread_responses_and_unfinished_requests_stay_within_the_limit() {
     let server = limited_server();
-    // Each response of this route is a copy.
+    // This route copies the content for each response instead of sharing it.
     let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=d";
     assert_eq!(publish(&server, "public", "d", &format!("%22{}", "x".repeat(8 * MB))).status, 200);
     let unread: Vec<_> = (0..60)

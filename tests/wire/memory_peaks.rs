@@ -63,7 +63,8 @@ fn typed_readers_of_a_large_config_fit_in_memory() {
 #[test]
 fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let mut server = Server::start();
-    // Stored with six bytes for each character: the node has memory for that once, but not twice.
+    // Each control character is stored as a six-byte escape. The node has memory for one copy, but
+    // not two.
     assert_eq!(publish(&server, "a", "c", &"\u{1}".repeat(8 * MB)).status, 200);
     assert!(server.terminate().success());
     server.add_arguments(&["-D", "nacre.memory.limit=120MiB", "-D", TWO_SHARDS]);
@@ -113,7 +114,7 @@ fn pushes_with_a_filter_per_subscriber_fit_in_memory() {
     let receives = |subscriber: &nacre_client::Client| {
         subscriber.wait_service(WAIT, |list| list.hosts.first().is_some_and(is_changed)).is_ok()
     };
-    // The last subscriber is pushed to first.
+    // Check in reverse order, because the last subscriber gets its push first.
     assert!(subscribers.iter().rev().any(receives));
     provider.health_check().unwrap();
 }

@@ -119,7 +119,7 @@ fn deregister_ignores_the_address_and_always_succeeds() {
 }
 
 #[test]
-fn identical_instances_of_two_clients_appear_once_different_ones_twice() {
+fn instances_of_two_clients_are_merged_only_if_identical() {
     let server = shared_server();
     let clients = [client(&server), client(&server)];
     let service = service("naming-twins");
@@ -201,7 +201,7 @@ fn blank_absent_and_public_are_one_namespace() {
 }
 
 #[test]
-fn lists_are_pages_of_plain_names_of_one_group() {
+fn service_list_returns_pages_of_names_from_one_group() {
     let server = shared_server();
     let client = client(&server);
     let named = |group: &str, name: String| ServiceName {
@@ -240,7 +240,7 @@ fn cluster_names_with_underscore_and_short_timeouts_return_400() {
         assert_eq!(error.unwrap_err().error_code(), Some(400), "{key}");
     }
     assert!(query_addresses(&client, &service).is_empty());
-    // A batch runs none of these checks (9.5).
+    // Batch registration skips these checks.
     client.batch_register(&service, &[odd]).unwrap();
     assert_eq!(query_addresses(&client, &service).len(), 1);
 }

@@ -18,7 +18,6 @@ fn send(server: &Server, method: &str, path: &str, body: &Value) -> Response {
     send_with(server, method, path, lines, body.to_string().as_bytes())
 }
 
-/// Both routes are documented for 1.x, but no longer for 3.x.
 #[test]
 fn servers_and_leader_are_reported_as_in_1_x() {
     let server = shared_server();
@@ -165,7 +164,7 @@ fn connections_are_listed_and_redirected() {
 fn log_levels_can_be_changed_per_target() {
     let server = Server::start();
     let switch = "/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.8";
-    // This log target writes at INFO, which is not shown by default.
+    // This log target writes at INFO, which is disabled by default.
     send_ok(&server, "PUT", switch);
     let log = || std::fs::read_to_string(server.home().join("log")).expect("the log");
     assert!(!log().contains("distroThreshold"), "{}", log());

@@ -13,7 +13,8 @@ const CHANGES: u16 = 40;
 /// The extra memory allowed for the paused client, compared with a round without it. Less than 1
 /// MiB is buffered for it, and identical rounds differ by 1.6 MiB because of the allocator.
 const GROWTH_BYTES_MAX: u64 = 3 << 20;
-/// Generous, for a debug build on two shared cores: it only ends a test that hangs.
+/// Timeout for a push. It only guards against hangs, and allows for a debug build on two shared
+/// cores.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]

@@ -78,7 +78,7 @@ fn running_node_reports_its_state() {
 }
 
 #[test]
-fn persistent_instances_count_like_others() {
+fn status_counts_persistent_instances() {
     let server = Server::start();
     let data = data(&server);
     for (port, ephemeral) in [(80, "false"), (81, "false"), (82, "true")] {
@@ -271,7 +271,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
     let other = subscriber_row(silent_id, &report);
-    // If this was slow, its push has failed in the meantime.
+    // On a slow machine, the unacknowledged push may already have timed out and be repeating.
     let is_open = other["state"] == "waiting" || other["state"] == "repeats";
     assert!(is_open, "{other}");
     let deliveries = other["tellings"].as_array().expect("tellings");

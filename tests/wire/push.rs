@@ -83,7 +83,8 @@ fn ids_of_pushes_are_unique_and_increase_on_a_connection() {
             seen.len() == services.len()
         })
         .unwrap();
-    // The pushes above were consumed by the wait; these are read one by one.
+    // The wait above consumed the earlier pushes. Read the following ones individually to record
+    // their IDs.
     for service in &services {
         publisher.register(service, &instance("10.0.0.2", 2, &[])).unwrap();
         let push = subscriber.next_push(WAIT).unwrap();

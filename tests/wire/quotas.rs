@@ -1,4 +1,4 @@
-//! Namespace quotas, and limits that one namespace must not use up for another.
+//! Tests of namespace quotas, and that one namespace cannot exhaust a limit for another.
 
 use crate::wire::memory::{publish, service_in};
 use crate::wire::support::*;

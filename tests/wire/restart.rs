@@ -1,4 +1,4 @@
-//! No client gets an empty list because the server stopped or started.
+//! Stopping or starting the server must not send clients an empty instance list.
 
 use crate::wire::support::*;
 use nacre_client::{addresses, instance};
@@ -52,8 +52,7 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
     assert!(after.last_ref_time > before.last_ref_time, "or listeners stay silent (15)");
 }
 
-/// Otherwise the instances of the previous run are listed for a while, if they existed long enough
-/// to be saved.
+/// Deletes the saved instances, which would otherwise be listed for a while after the restart.
 fn delete_instances_file(server: &Server) {
     fs::remove_file(instances_file(server)).expect("remove the file of the last run");
 }
@@ -87,7 +86,7 @@ fn instances_survive_two_quick_restarts() {
 }
 
 #[test]
-fn instances_of_the_last_run_are_listed_while_their_providers_are_returning() {
+fn restored_instances_are_retained_while_providers_reconnect() {
     let mut server = Server::start_with(&["-D", "nacre.log=nacre=info"]);
     let services: Vec<_> = (0..300).map(|at| service(&format!("returning-{at}"))).collect();
     let register = |server: &Server, count| {

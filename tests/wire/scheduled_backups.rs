@@ -89,7 +89,7 @@ fn restarts_neither_repeat_nor_postpone_a_backup() {
     server.terminate();
     assert_eq!(list(backups.path()), first);
 
-    // The time that the node was down counts: its backup is now older than the interval.
+    // Downtime counts toward the interval, so a backup is due immediately after this restart.
     let interval = format!("nacre.backup.interval-seconds={}", HOUR_S / 2);
     backdate(&first[0], u64::from(HOUR_S) * 3 / 4);
     server.add_arguments(&["-D", &interval]);
@@ -112,12 +112,12 @@ fn backdate(backup: &Path, seconds: u64) {
 }
 
 #[test]
-fn a_failure_is_reported_deletes_nothing_and_clears() {
+fn failed_backup_raises_an_alert_and_deletes_no_old_backup() {
     let backups = scratch("failure");
     let server = start(backups.path(), 1, &[]);
     wait_for_backups(&server, KEEP);
     let series = list(backups.path())[0].parent().unwrap().to_owned();
-    // Another writer holds the series.
+    // Hold the series' lock, as another writer would, to make backups fail.
     let lock = fs::File::open(series.join(".lock")).expect("the lock file");
     lock.lock().expect("lock the series");
     let before = list(backups.path());

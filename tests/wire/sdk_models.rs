@@ -110,8 +110,8 @@ fn a_push_that_overtakes_the_subscribe_response_is_repeated() {
     let publisher = client(&server);
     for (at, version) in ["Nacos-Java-Client:v3.2.1", CSHARP].into_iter().enumerate() {
         let subscriber = sdk(&server, version, "naming");
-        // The registration must precede the delayed first push, which a busy machine can prevent.
-        // The push then has the list of the response, and nothing was overtaken.
+        // Retry until the registration precedes the delayed first push. On a busy machine it may
+        // not; that push then repeats the response's list and overtakes nothing.
         let mut attempt = 0;
         until("a change is pushed before the delayed first push", || {
             attempt += 1;

@@ -15,7 +15,7 @@ const UPLOADS: &str = r#"nacre_limit_reached_total{limit="unfinished_uploads"}"#
 const LIVENESS: &str = "/nacos/v1/console/health/liveness";
 
 #[test]
-fn at_the_limit_of_open_files_the_node_reports_it_and_keeps_working() {
+fn node_reports_the_open_file_limit_and_keeps_serving() {
     let server = Server::start_with(&["-D", "nacre.shards=2"]);
     let mut earlier = RawConnection::connect(&server);
     assert_eq!(earlier.request("GET", LIVENESS).status, 200);
@@ -25,7 +25,7 @@ fn at_the_limit_of_open_files_the_node_reports_it_and_keeps_working() {
     clients.iter_mut().for_each(|client| client.begin("GET", LIVENESS, "", b""));
     let served = clients.iter_mut().filter_map(RawConnection::response).count();
     assert!((100..192).contains(&served), "{served}");
-    // With epoll, these need descriptors too.
+    // With epoll, gRPC connections use file descriptors too.
     let connect = |_| TcpStream::connect(server.grpc_address()).expect("connect");
     let grpc_clients: Vec<_> = (0..100).map(connect).collect();
 
@@ -70,7 +70,7 @@ fn unfinished_grpc_uploads_do_not_block_other_writes() {
         let length = (payload.len() as u32).to_be_bytes();
         [&length[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()
     };
-    // POST, http, and literal values for :path, :authority and content-type.
+    // HPACK block: indexed POST and http, then literal `:path`, `:authority` and `content-type`.
     let head = b"\x83\x86\x04\x10/Request/request\x01\x01n\x0f\x10\x10application/grpc";
     let request = [
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),

@@ -1,5 +1,5 @@
-//! While the node starts (`grpc-protocol.md` 4 row 1, 6.2 step 3, 14), its port is closed. The
-//! checks behind the port are tested in-process.
+//! Behaviour during startup (`grpc-protocol.md` 4, 6.2 and 14). The port stays closed until the
+//! node is ready, so the checks that reject early requests are tested in-process.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -24,7 +24,8 @@ const STARTS: usize = 5;
 
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_700_000_000_000 };
 
-/// The requests in these tests get a response before permissions are checked.
+/// Denies everything, because the requests in these tests get a response before permissions are
+/// checked.
 const GATE: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
 
 fn conn(slot: u32) -> ConnKey {
@@ -62,7 +63,7 @@ fn every_unary_call_returns_300_during_startup() {
         assert_eq!(json["errorCode"], 300, "{kind}");
         assert_eq!(json["message"], "Server is starting,please try later.");
     }
-    // Row 0 is checked first.
+    // Cluster-only request types are rejected with 502 before the startup check.
     let (_, json) = early_response(&shard, "DistroDataRequest").unwrap();
     assert!(json.contains("502"), "{json}");
 }
@@ -91,8 +92,8 @@ fn requests_are_served_after_startup() {
     assert!(early_response(&shard, "ServerCheckRequest").is_none(), "the shard answers it");
 }
 
-/// After a rejection, the Rust SDK does not retry for several seconds, and Java not for three
-/// seconds.
+/// An early rejection is costly: the Rust SDK then waits several seconds before it retries, and
+/// Java three seconds.
 #[test]
 fn clients_are_served_as_soon_as_the_port_is_open() {
     let mut server = Server::start();

@@ -98,7 +98,7 @@ pub fn until_metric(server: &Server, series: &str, min: f64) {
     until(series, || metric(server, series) >= min);
 }
 
-/// The value of a series once it has not changed for ten reports.
+/// Returns the value of a series once it has been unchanged for a second (ten core reports).
 pub fn stable_metric(server: &Server, series: &str) -> f64 {
     let mut last = metric(server, series);
     until(series, || {

@@ -15,7 +15,7 @@ const HISTOGRAMS: &str = "/nacos/v3/admin/core/ops/histograms";
 /// How long a slow client waits before it acknowledges a push.
 const DELAY: Duration = Duration::from_millis(40);
 
-/// An export, read from a file as `nacre-loadgen compare` does.
+/// Exports the histograms and reads them from a file, as `nacre-loadgen compare` does.
 fn export(server: &Server) -> Run {
     let dir = Directory::new("histograms");
     let path = dir.path().join("export.hlog");
@@ -72,7 +72,7 @@ fn exports_count_every_request_of_their_interval_and_can_be_compared() {
 }
 
 #[test]
-fn only_the_pushes_of_changes_are_measured_until_their_acknowledgement() {
+fn push_latency_measures_only_changes_up_to_their_ack() {
     let server = Server::start();
     let (subscriber, name) = (client(&server), service("measured"));
     subscriber.set_ack_mode(AckMode::Manual);

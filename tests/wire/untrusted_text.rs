@@ -1,4 +1,5 @@
-//! Names and contents stay text in pages, logs and archives.
+//! Untrusted names and contents cannot inject scripts into pages, lines into logs, or paths into
+//! archives.
 
 use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
 use crate::wire::support::*;
@@ -34,7 +35,7 @@ fn a_log_event_is_one_line_without_control_characters() {
 }
 
 #[test]
-fn an_export_unpacks_below_its_directory_and_imports_again() {
+fn export_escapes_path_traversal_and_can_be_reimported() {
     let server = Server::start();
     send_ok(&server, "POST", &format!("{CONFIGS}?dataId=.profile&group=..&content=x"));
     for (form, namespace) in [("export", "old"), ("exportV2", "new")] {

@@ -11,15 +11,15 @@ use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
 use std::collections::BTreeMap;
 
-/// One combination of the list.
+/// One path, method and variant from `section_14.txt`.
 struct Row {
     /// `ANY` is sent as GET and as POST.
     method: &'static str,
     path: &'static str,
     query: &'static str,
-    /// `OPEN`, `ADMIN`, `CONSOLE`, `INNER`, `-`.
+    /// The route's API compatibility label: `OPEN`, `ADMIN`, `CONSOLE`, `INNER`, or `-` for none.
     label: &'static str,
-    /// `r-open`, `w-admin` and the like, `-`.
+    /// The required permission, such as `r-open` or `w-admin`, or `-` for none.
     permission: &'static str,
 }
 
@@ -65,7 +65,7 @@ fn is_unhandled(response: &Response) -> bool {
 }
 
 #[test]
-fn all_combinations_are_handled() {
+fn every_nacos_route_has_a_handler() {
     let rows = rows();
     assert_eq!(rows.len(), 329, "as many as the list says it has");
     let server = Server::start();
@@ -114,8 +114,7 @@ fn protected_routes_reject_anonymous_requests() {
         for method in row.methods() {
             let response = http.request(method, &row.target());
             let rejected = response.status == 403 && response.text_lossy().contains("Code: 40");
-            // Deliberately public, although everything else requires a login: it reports that a
-            // node is up.
+            // The metrics route is deliberately public, because it reports that a node is up.
             let is_public = row.path.ends_with("/ns/ops/metrics");
             assert_eq!(
                 rejected,

@@ -1,5 +1,5 @@
-//! Streams of xDS and of Istio's Mesh Configuration Protocol (`ecosystem.md` 1 and 2), scripted.
-//! Real clients are in `tests/tools`.
+//! Tests of xDS and of Istio's Mesh Configuration Protocol (`ecosystem.md` 1 and 2) with scripted
+//! streams. Tests with real clients are in `tests/tools`.
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
@@ -64,7 +64,7 @@ impl<R: Message + Default> Stream<R> {
         self.0.send(message).expect("send");
     }
 
-    /// `None` on timeout.
+    /// Returns the next response, or `None` on timeout.
     fn next_within(&mut self, timeout: Duration) -> Option<R> {
         match self.0.next(timeout) {
             Ok(response) => Some(response),
@@ -242,8 +242,8 @@ fn a_restart_changes_nothing_for_a_proxy() {
         first = stream.next();
     }
     let resource = &first.resources[0];
-    // As far as the server knows, the second cluster belongs to a service whose instances will
-    // re-register later.
+    // The proxy also reports an unknown cluster. The server must not remove it, because its
+    // instances may still re-register.
     let versions = [
         (resource.name.clone(), resource.version.clone()),
         (cluster_name("late", 80), "1".to_owned()),
@@ -291,7 +291,7 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
 }
 
 #[test]
-fn a_wildcard_ends_when_a_request_has_only_names() {
+fn request_with_explicit_names_ends_a_wildcard_subscription() {
     let server = server();
     register(&server, "orders", 80, "");
     register(&server, "users", 80, "");
@@ -328,7 +328,7 @@ fn similar_services_have_distinct_names() {
 }
 
 #[test]
-fn istiod_gets_service_entries_and_empty_lists_of_all_else() {
+fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     let server = server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
     let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
@@ -419,7 +419,7 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
 }
 
 #[test]
-fn listed_networks_read_listed_namespaces_without_credentials() {
+fn allowed_networks_read_allowed_namespaces_anonymously() {
     let start = |network: &str| {
         let networks = format!("nacre.xds.anonymous.networks={network}");
         AuthServer::start_with(&["-D", &networks, "-D", "nacre.xds.anonymous.namespaces=dev"])
@@ -499,7 +499,7 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     assert_eq!(stream.next_within(QUIET), None, "the last valid rules stay");
     publish(&rules(&format!("{{match: [{{uri: {{regex: '*.js'}}}}], {}}}", to("orders"))));
     until("the regex is logged", || server.log_tail().contains("invalid regex"));
-    // Some of these streams are on another core.
+    // Open several streams, so that some are on another core.
     for _ in 0..8 {
         let mut later = Stream::open(&server, SOTW);
         later.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
@@ -541,7 +541,7 @@ fn watched_resources_per_stream_are_limited() {
     const RESOURCES_MAX: usize = 65_536;
     let server = server();
     let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
-    // Names of the same service, which would cost the server nothing else.
+    // All names refer to one service, so only this limit can reject them.
     let names: Vec<String> =
         (0..=RESOURCES_MAX).map(|port| format!("outbound|{port}||a")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();

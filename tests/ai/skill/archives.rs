@@ -7,7 +7,7 @@ use std::io::Cursor;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// Offsets in a header of the central directory.
+/// Field offsets within a zip central directory header.
 const FLAGS: usize = 8;
 const SIZE: usize = 24;
 
@@ -120,7 +120,7 @@ fn a_bad_archive_is_rejected_with_its_cause() {
 }
 
 #[test]
-fn uploads_are_limited() {
+fn uploads_over_size_or_count_limits_are_rejected() {
     let fixture = Fixture::node(&["nacos.ai.skill.zip.max-upload-size-mb=1", "maxContent=4000"]);
     let (http, main) = (fixture.admin(0), markdown("large", ""));
     let with = |bytes: &[u8]| pack(&[("SKILL.md", &main), ("data", bytes)]);

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Its `run` script sets the host to 127.0.0.1.
+/// The nacos-cli installation under `target/sdk`. Its `run` script sets the host to 127.0.0.1.
 const CLI: &str = "cli-1.1.4";
 
 const FILES: [(&str, &[u8]); 3] =

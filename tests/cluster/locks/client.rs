@@ -11,7 +11,7 @@ use nacre_testkit::wait::{WAIT, until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-/// Longer than any test.
+/// A lease or wait time longer than any test.
 pub const LONG_MS: u32 = 1_800_000;
 
 /// A client of the typed API. It uses reentrant locks, like [`NacosClient`].
@@ -38,7 +38,7 @@ impl TypedClient {
         call
     }
 
-    /// The response, or the status and its text.
+    /// Makes a unary call. Returns the response, or the gRPC status and its message.
     fn call<R: Message + Default>(
         &self,
         method: &str,
@@ -61,7 +61,7 @@ impl TypedClient {
         result
     }
 
-    /// One attempt. Returns the fencing token, or `None` if the lock is busy.
+    /// Tries once to acquire the lock. Returns the fencing token, or `None` if the lock is busy.
     pub fn try_acquire(
         &self,
         name: &str,
@@ -134,7 +134,7 @@ impl NacosClient {
         Self { client, owner: owner.into(), token: node.token.clone() }
     }
 
-    /// `overrides` replace members of `lockInstance`.
+    /// Sends a lock operation. The fields of `overrides` replace those of `lockInstance`.
     pub fn call(&self, operation: &str, name: &str, overrides: &Value) -> Value {
         let mut instance = json!({
             "key": name, "lockType": "REENTRANT", "owner": self.owner, "expiredTime": LONG_MS,
@@ -150,7 +150,8 @@ impl NacosClient {
         response.json().expect("JSON")
     }
 
-    /// The hold count, or `None` if the operation is rejected.
+    /// Runs `operation` and returns the reentrant hold count, or `None` if the operation is
+    /// rejected.
     pub fn count(&self, operation: &str, name: &str) -> Option<u64> {
         let mut response = Value::Null;
         until("a leader", || {
@@ -162,7 +163,8 @@ impl NacosClient {
         response["lockResult"]["reentrantCount"].as_u64().filter(|_| response["result"] == true)
     }
 
-    /// The position in the queue, or `None` if the lock was acquired.
+    /// Sends a waiting acquire. Returns the position in the queue, or `None` if the lock was
+    /// acquired.
     pub fn wait(&self, name: &str, is_retry: bool) -> Option<u64> {
         let response =
             self.call("ACQUIRE", name, &json!({"waitTime": LONG_MS, "waiterRetry": is_retry}));

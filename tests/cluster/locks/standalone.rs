@@ -42,7 +42,7 @@ fn use_most_memory(server: &Server, client: &NacosClient) {
     for data_id in 0..(free() as u64).saturating_sub(5 << 20) >> 19 {
         let config = json!({"dataId": data_id, "group": "g", "content": "x".repeat(1 << 19)});
         let body = config.to_string();
-        // A rejection means that the budget is nearly exhausted, too.
+        // Ignore a rejection, which also means that the budget is nearly exhausted.
         client.client.call_raw("ConfigPublishRequest", body.as_bytes(), &[]).expect("a response");
     }
 }
@@ -101,14 +101,14 @@ fn locks_are_rejected_below_their_cluster_version() {
 }
 
 #[test]
-fn a_client_that_leaves_during_a_stall_keeps_its_lock() {
+fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     let server = Server::start();
     let node = typed(&server);
     let client = NacosClient::connect(&node, "a");
     assert_eq!(client.count("ACQUIRE", "k"), Some(1));
     let pid = Pid::from_raw(server.pid() as i32).expect("a pid");
     kill_process(pid, Signal::STOP).expect("stop the server");
-    // The length of the stall, of which an idle core attributes up to a second to its sleep.
+    // Stall the server for 4 s. An idle core attributes up to a second of that to its own sleep.
     std::thread::sleep(Duration::from_secs(4));
     client.client.kill();
     kill_process(pid, Signal::CONT).expect("continue the server");
@@ -139,7 +139,7 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
     run("restore", &backup, &home.path().join("data"));
     let started = Instant::now();
     let restored = Server::start_in(home, &[], &[]);
-    // The backup does not know this lock, but it may have been granted afterwards.
+    // This lock is not in the backup, but it could have been granted after the backup was taken.
     let third = wait_for("the end of the waiting period", || {
         let result = typed(&restored).try_acquire("other", "c", LEASE_MS);
         result.inspect_err(|status| assert!(status.contains("restored from a backup"), "{status}"))
@@ -156,7 +156,8 @@ fn administer(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// A recovered node whose only lock was released long before.
+/// Starts a node after `nacre cluster recover`. Its only lock, with a lease of `lease_ms`, was
+/// released before the recovery.
 fn recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
     typed(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
@@ -190,7 +191,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
 }
 
 #[test]
-fn completed_wait_is_not_repeated_after_a_restart() {
+fn locks_are_not_blocked_again_after_a_restart() {
     let mut server = recovered_server(1_000);
     wait_until("the node commits the end", || server.log().contains("wait has ended"));
     server.kill();

@@ -46,13 +46,13 @@ pub fn moved_port(member: usize) -> u16 {
     9_000 + member as u16
 }
 
-/// What the client threads have achieved, for each member.
+/// The progress of the client threads, indexed by member.
 #[derive(Default)]
 pub struct Progress {
-    /// The last write that was sent during the fault and acknowledged.
+    /// Time of the last acknowledged write that was sent during the fault.
     pub acknowledged_at: Vec<Option<Instant>>,
     pub disabled_at: Vec<Option<Instant>>,
-    /// When both configs had the new content, and its MD5.
+    /// Time at which both configs were updated, and the MD5 of the new content.
     pub update: Option<(Instant, String)>,
     has_used_every_node: Vec<bool>,
     has_fault: bool,
@@ -66,7 +66,7 @@ pub struct Requests {
     progress: Arc<Mutex<Progress>>,
 }
 
-/// The clients run until this is dropped.
+/// Handle to the observer's clients, which run until it is dropped.
 pub struct Workload {
     pub requests: Requests,
     providers: Vec<Client>,
@@ -162,7 +162,7 @@ impl Requests {
         self.progress.lock().expect("no client has panicked")
     }
 
-    /// A config that is changed during the fault, and one that is created.
+    /// The data IDs of two configs: one is changed during the fault, and one is created during it.
     pub fn data_ids(&self) -> [String; 2] {
         ["changed", "created"].map(|suffix| format!("{}-{suffix}", self.name))
     }
@@ -205,7 +205,7 @@ impl Requests {
         }
     }
 
-    /// Returns the MD5 of the new content.
+    /// Publishes the new content to both configs and returns its MD5.
     fn update_configs(&self, member: usize) -> Option<String> {
         let (server, data_ids) = (&self.servers[member], self.data_ids());
         data_ids.iter().try_for_each(|data_id| server.publish(data_id, NEW_CONTENT)).ok()?;
@@ -232,7 +232,7 @@ impl Requests {
         }
     }
 
-    /// Registers the instance if the node does not know it, as the SDK does.
+    /// Sends a heartbeat, and registers the instance if the node does not know it, as the SDK does.
     fn heartbeat(&self, server: usize, member: usize, service: Service) -> Result<(), String> {
         let (server, query) = (&self.servers[server], self.instance_query(member, service));
         let body = server.send_ok("PUT", &format!("/nacos/v1/ns/instance/beat?{query}"))?;

@@ -6,7 +6,7 @@ use crate::explorer::action::Fault::{self, Blocked, BlockedBothWays};
 use nacre_testkit::testbed::firewall::{Age, ConnectionKind, Rule};
 
 const SHARDS_MAX: usize = 3;
-/// A hardware clock in local time. The offset exceeds the lifetime of a token.
+/// The offset of a hardware clock that is set to local time. It exceeds the lifetime of a token.
 const WRONG_CLOCK_S: i64 = 8 * 3_600;
 
 impl Generator {
@@ -27,7 +27,8 @@ impl Generator {
             8 => vec![Fault::CutDirection(node, peer)],
             9 => vec![Blocked(scope.kind(ConnectionKind::CoreLink))],
             10 => vec![Blocked(scope.kind(ConnectionKind::Control))],
-            // A new firewall rule shows only when a connection breaks.
+            // A rule against new connections has no effect until one breaks, so also break the
+            // established core links.
             11 => {
                 let broken = scope.kind(ConnectionKind::CoreLink).age(Age::Established);
                 vec![Blocked(scope.age(Age::New)), Blocked(broken)]

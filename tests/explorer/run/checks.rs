@@ -121,7 +121,8 @@ impl Run {
         let invariant = if is_slow { Invariant::Progress } else { Invariant::Availability };
         let committed = self.writers.history().committed().to_owned();
         for &node in nodes {
-            // A node applies a write before it acknowledges it, and so all earlier ones.
+            // A node applies a write before acknowledging it, so it has then applied all earlier
+            // writes too.
             let content = self.wait(invariant, |run| {
                 let endpoint = run.bed[node].endpoint();
                 let read = endpoint.publish("probe", "x").and_then(|()| endpoint.read(DATA_ID));
@@ -191,7 +192,8 @@ impl Run {
                 self.check_revision(node)?;
             }
         }
-        // Releases that support only cluster version 1 are known to empty lists.
+        // Skip the check for releases that support only cluster version 1, which are known to send
+        // empty lists.
         self.clients.registry().is_checked = self.old_nodes.is_empty() || self.old_version > 1.0;
         Ok(())
     }
@@ -199,7 +201,8 @@ impl Run {
     fn begin_workload(&mut self) -> Outcome {
         self.clients.start();
         self.contenders.start();
-        // The probe settles the outcome of an earlier attempt, so a retry cannot overwrite.
+        // The probe write settles the outcome of any earlier attempt, so a retry cannot overwrite
+        // the history.
         self.wait(Invariant::Availability, |run| {
             let endpoint = run.bed[0].endpoint();
             endpoint.publish("probe", "x")?;

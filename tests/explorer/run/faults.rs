@@ -39,8 +39,8 @@ impl Run {
         for fault in self.faults.clone() {
             match fault {
                 Fault::Disk(node, fault) => {
-                    // A failed sync latches the store until a restart. A node that was starting
-                    // may be about to exit.
+                    // Restart the node after a failed sync, because its store rejects writes until
+                    // then. Also restart a node that was starting, because it may be about to exit.
                     let is_error = matches!(fault, DiskFault::SyncError | DiskFault::NoSpace);
                     let is_starting = || !self.bed[node].endpoint().is_ready();
                     let restarts = fault == DiskFault::SyncError || is_error && is_starting();

@@ -64,7 +64,7 @@ impl Run {
     pub(super) fn await_tokens(&mut self) -> Outcome {
         self.wait_at_most(CLOCK_RECOVERY_MAX, Invariant::CorrectedClock, |run| {
             let endpoint = |node: usize| run.bed[node].endpoint();
-            // This responds with an error code if the administrator exists.
+            // Create the administrator. The response is an error code if it already exists.
             let create = format!("/nacos/v3/auth/user/admin?password={PASSWORD}");
             endpoint(run.members[0]).post(&create, &[], "")?;
             for &issuer in &run.members {
@@ -98,7 +98,8 @@ impl Run {
         }
     }
 
-    /// A node that loses its data directory cannot know that its clock was once ahead.
+    /// Drops a node's recorded `lastRefTime` if any clock was ahead, because a node that loses its
+    /// data directory cannot know that.
     pub(super) fn forget_revision(&mut self, node: usize) {
         if self.was_clock_ahead {
             self.revisions.remove(&node);

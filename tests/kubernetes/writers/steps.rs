@@ -1,4 +1,4 @@
-//! What each writer does in one step.
+//! The steps of the randomized test, one for each kind of config writer.
 
 use super::stores::{GROUP, Store, console, md5};
 use super::{Run, SHARED};
@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// More would pause the bridge and the ConfigMap sync.
+/// More deletions would trigger the mass-deletion guards of the bridge and the ConfigMap sync.
 const DELETIONS_MAX: usize = 8;
 
 /// The exit code of `nacre config` for a conflict.
@@ -138,7 +138,8 @@ impl Run {
         if self.current(id) == base {
             self.opened.insert("gray", (id, content));
         } else {
-            // The release itself lacks a change from before its start.
+            // The config changed before the gray release started, so the release is outdated.
+            // Discard it.
             gray(self, "DELETE", id).send_ok();
         }
     }
@@ -173,7 +174,8 @@ impl Run {
         code.unwrap_or_else(|| panic!("{line}: {output:?}"))
     }
 
-    /// The documented pipeline, in a fresh checkout. Returns false for a conflict.
+    /// Runs the documented diff-and-apply pipeline in a fresh checkout. Returns false on a
+    /// conflict.
     pub(super) fn apply(&self, files: &BTreeMap<String, String>) -> bool {
         let checkout = Directory::new("checkout");
         let group = checkout.path().join("configs").join(GROUP);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{CONSUMERS, Cluster, Fields};
 use crate::sdk::judge::SdkDriver;
 
-/// Creates a draft and submits it. `resource` is the field with its name.
+/// Creates a draft and submits it. `resource` is the form field that names the resource.
 fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str, more: Fields<'_>) {
     let draft = [&[resource, ("targetVersion", version)], more].concat();
     cluster.write("POST", &format!("admin/ai/{kind}/draft"), &draft);

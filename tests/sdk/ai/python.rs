@@ -17,13 +17,13 @@ pub fn maintainer_and_wrapper(cluster: &Cluster) {
         |method: &str, args| client.call_ok("maintain", json!({"method": method, "args": args}));
     check_mcp_server_api(&mut maintain);
     check_agent_api(&mut maintain);
-    // The second server finds the release of the first, and checks that it is compatible.
+    // On the second run, the wrapper finds the first run's release and checks its compatibility.
     for _ in 0..2 {
         check_wrapped_mcp_server(cluster, &mut client);
     }
 }
 
-/// Lists are tuples: total, page number, pages, items.
+/// The maintainer SDK returns lists as tuples: (total, page number, page count, items).
 fn check_mcp_server_api(maintain: &mut impl FnMut(&str, Value) -> Value) {
     let server = |version| mcp_server("maintained", version, "mcp-sse");
     let at = |port| json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": port}});

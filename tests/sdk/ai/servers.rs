@@ -42,7 +42,7 @@ pub fn endpoints(server: &Value) -> Vec<String> {
     server["backendEndpoints"].as_array().into_iter().flatten().map(format_endpoint).collect()
 }
 
-/// Two processes of one SDK. Their resources are named after it.
+/// A provider and a consumer process of one SDK. Their resources are named after the SDK.
 pub struct Clients<'a> {
     sdk: &'a str,
     name: String,
@@ -91,7 +91,7 @@ impl<'a> Clients<'a> {
         let old = consumer.ai("getMcpServer", json!([name, "1.0.0"]));
         assert_eq!(old["description"], "version 1.0.0");
         assert_eq!(old["allVersions"].as_array().map(Vec::len), Some(2), "{old}");
-        // Python has no deregistration.
+        // The Python SDK cannot deregister endpoints.
         if is_java {
             let latest = json!([name, null]);
             consumer.ai_until("getMcpServer", latest.clone(), |it| endpoints(it).len() == 1);

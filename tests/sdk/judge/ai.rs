@@ -28,7 +28,8 @@ impl SdkDriver {
         assert!(result.as_ref().is_err_and(has_code), "{sdk}: {method} {args}: {result:?}");
     }
 
-    /// Repeats a query until its result is accepted: a write on another node may not have arrived.
+    /// Repeats a query until `accept` returns true, because a write on another node may not have
+    /// been replicated yet.
     pub fn ai_until(
         &mut self,
         method: &str,

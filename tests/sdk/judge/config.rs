@@ -24,7 +24,7 @@ impl SdkDriver {
         driver
     }
 
-    /// The address that this SDK reports.
+    /// Returns the client IP address that the SDK reports to the server.
     pub fn address(&mut self) -> String {
         self.call_ok("address", json!({})).as_str().expect("an address").to_owned()
     }
@@ -51,7 +51,7 @@ impl SdkDriver {
         }
     }
 
-    /// Publishes for these addresses only; false if the SDK has no such call.
+    /// Publishes a beta release for these addresses. Returns false if the SDK does not support it.
     pub fn publish_beta(&mut self, data_id: &str, addresses: &str, content: &str) -> bool {
         let mut request = publish_request(data_id, content);
         request["beta_ips"] = addresses.into();
@@ -69,8 +69,8 @@ impl SdkDriver {
         self.call_ok("get", key_request(data_id)).as_str().map(str::to_owned)
     }
 
-    /// Asserts that a search finds only this config, if the SDK has one: Go's matches the end of a
-    /// name, that of Python 1.x lists a group.
+    /// Asserts that a search finds only this config, for SDKs that can search: Go matches by name
+    /// suffix, and Python 1.x lists a group.
     pub fn assert_search_finds(&mut self, data_id: &str) {
         if self.sdk.starts_with("go") || self.sdk.starts_with("python_http") {
             let found = self.call_ok("search", key_request(data_id));

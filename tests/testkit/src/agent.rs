@@ -24,7 +24,7 @@ socketserver.ThreadingTCPServer.allow_reuse_address = True
 socketserver.ThreadingTCPServer(('127.0.0.1', int(sys.argv[1])), Handler).serve_forever()
 ";
 
-/// The working directory of agents, and their servers.
+/// The working directory and environment for agents, including the server addresses.
 #[derive(Clone)]
 pub struct Home {
     directory: Directory,
@@ -68,7 +68,7 @@ impl Home {
         fs::remove_file(self.path(name)).expect(name);
     }
 
-    /// Empty if the file does not exist.
+    /// Reads a file. Returns an empty string if it does not exist.
     pub fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_default()
     }
@@ -159,7 +159,7 @@ impl Agent {
         self.child.wait().expect("wait").code()
     }
 
-    /// The body of a response of the status port, once that is open.
+    /// Sends a GET to the status port, retrying until the port is open, and returns the body.
     pub fn get(&self, path: &str) -> String {
         let mut response = None;
         until("the status port responds", || {
@@ -204,7 +204,7 @@ impl Drop for Agent {
         if std::thread::panicking() {
             eprintln!("--- agent log ---\n{}", self.log());
         }
-        // SIGKILL would leave the child running.
+        // Try SIGTERM first: SIGKILL would leave the agent's child running.
         let started_at = Instant::now();
         while matches!(self.child.try_wait(), Ok(None)) {
             self.signal(if started_at.elapsed() < WAIT { Signal::TERM } else { Signal::KILL });

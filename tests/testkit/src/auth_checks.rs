@@ -32,7 +32,8 @@ impl Node {
         ["-D", "nacos.core.auth.enabled=true", "-D", &key].map(str::to_owned).into()
     }
 
-    /// `more` holds extra arguments, such as database settings.
+    /// Starts the node and logs in as the administrator. `more` holds extra arguments, such as
+    /// database settings.
     pub fn start(more: &[String]) -> Self {
         let arguments = [&Self::arguments(), more].concat();
         let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());

@@ -11,21 +11,21 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The user that runs the server if the tests run as root, which database servers do not allow.
+/// User ID for the database server when the tests run as root, because database servers refuse to
+/// run as root.
 const NOBODY: u32 = 65_534;
 
 /// A second address of each server, which its certificate does not name.
 pub const OTHER_ADDRESS: &str = "127.0.0.2";
 
-/// Where Debian keeps the commands of PostgreSQL, whatever its version.
+/// Debian's directory for PostgreSQL programs, with one subdirectory per version.
 const POSTGRESQL: &str = "/usr/lib/postgresql";
 
-/// Names a directory with the programs of a MySQL server, which then replaces MariaDB.
+/// Environment variable that names a directory with MySQL programs to use instead of MariaDB.
 const MYSQL: &str = "NACRE_MYSQL";
 
-/// MySQL options. The X Protocol has a fixed port that servers would share, and initialization is
-/// write-heavy although no data has to survive a host crash. Tests that need a certificate supply
-/// one.
+/// MySQL options that disable the X Protocol (its fixed port would collide), durable writes
+/// (initialization is write-heavy) and certificate generation (tests supply their own).
 const MYSQL_OPTIONS: [&str; 5] = [
     "--auto-generate-certs=OFF",
     "--loose-mysqlx=OFF",
@@ -50,13 +50,12 @@ pub struct Engine {
     home: PathBuf,
     port: u16,
     child: Option<Child>,
-    /// Extra arguments of the server.
     extra_args: Vec<String>,
 }
 
 impl Engine {
-    /// Starts a server with an empty database `nacos`. Returns `None` and reports a skip if it is
-    /// not installed, which fails in CI.
+    /// Starts a server with an empty database `nacos`. If the server is not installed, reports a
+    /// skip (a failure in CI) and returns `None`.
     pub fn start(kind: Kind) -> Option<Self> {
         let needed: &[&str] = match kind {
             Kind::MariaDb if is_mysql() => &["mysqld", "mysql"],
@@ -128,7 +127,7 @@ impl Engine {
         }
     }
 
-    /// Starts the server with its files and port, and waits until it responds.
+    /// Starts the server on its existing data directory and port, and waits until it responds.
     pub fn start_again(&mut self) {
         let (data, port) = (self.home.join("data").display().to_string(), self.port.to_string());
         let home = self.home.display().to_string();
@@ -222,7 +221,7 @@ impl Engine {
         }
     }
 
-    /// Creates Nacos' tables with the file that users run.
+    /// Creates Nacos' tables from the shipped schema file.
     pub fn create_tables(&self) {
         self.run_file("");
     }
@@ -241,8 +240,8 @@ impl Engine {
         child.wait().expect("reap the database");
     }
 
-    /// Runs statements on the tables, as another server's user. Returns the rows; columns are
-    /// separated by tabs.
+    /// Runs statements on the `nacos` database, as another Nacos server would. Returns the rows,
+    /// with tab-separated columns.
     pub fn sql(&self, statements: &str) -> Vec<String> {
         self.statements("nacos", statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
@@ -276,7 +275,7 @@ impl Engine {
             }
         };
         assert!(output.status.success(), "{output:?}");
-        // These lines of pg_dump have a random key.
+        // Omit pg_dump's `\restrict` lines, which contain a random key.
         let is_stable =
             |line: &&str| !line.starts_with("\\restrict") && !line.starts_with("\\unrestrict");
         String::from_utf8_lossy(&output.stdout).split_inclusive('\n').filter(is_stable).collect()
@@ -387,7 +386,7 @@ pub struct OpenSession(Child);
 
 impl Drop for OpenSession {
     fn drop(&mut self) {
-        // Closes its input first.
+        // `wait` closes the client's stdin first, which makes it exit.
         let _ = self.0.wait();
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::oneshot;
 
-/// How a call ends.
+/// The mock's response to a call.
 pub enum Reply {
     Message(Vec<u8>),
     /// A gRPC status other than 0.
@@ -24,7 +24,7 @@ pub enum Reply {
 
 type Handler = dyn Fn(&str, &[u8]) -> Reply + Send + Sync;
 
-/// Closes its connections and stops when dropped.
+/// A running mock server. Dropping it closes its connections and stops it.
 pub struct GrpcServer {
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,

@@ -22,7 +22,8 @@ pub fn binary_with_hosts(directory: &Path, entries: &str) -> Option<PathBuf> {
         hosts.display(),
         binary().display()
     );
-    // A file that this process has written could still be open in a child of another test.
+    // Copy the script with `install`: if this process wrote it directly, a child forked by another
+    // test could still have it open for writing, and exec would fail.
     fs::write(&draft, script).expect("write the wrapper");
     let installed = Command::new("install").arg(draft).arg(&wrapper).status();
     assert!(installed.expect("run install").success());

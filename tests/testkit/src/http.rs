@@ -27,7 +27,7 @@ pub use ureq::Error;
 
 /// Larger bodies are sent after `100 Continue`, so that a rejection is not lost to a TCP reset.
 const EAGER_BYTES_MAX: usize = 64 * 1024;
-/// The part of a body that a failure message shows.
+/// Maximum number of body bytes shown in a failure message.
 const DEBUG_BYTES_MAX: usize = 2_000;
 /// The maximum number of headers that the mock server or a raw connection parses.
 const HEADERS_MAX: usize = 128;
@@ -124,7 +124,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// `timeout` applies to each phase of a request.
+    /// Creates a client whose `timeout` applies separately to each phase of a request.
     pub fn new(to: impl Address, timeout: Duration) -> Self {
         let origin = format!("http://{}", to.socket_address());
         Self { agent: config(timeout).build().into(), origin }
@@ -146,7 +146,7 @@ impl Client {
         Self { agent: config(WAIT).tls_config(tls.build()).build().into(), origin }
     }
 
-    /// `target` is the path and the query, already percent-encoded.
+    /// Builds a request. `target` is the percent-encoded path and query.
     pub fn request(&self, method: &str, target: &str) -> Request {
         Request {
             agent: self.agent.clone(),
@@ -159,7 +159,8 @@ impl Client {
 }
 
 fn config(timeout: Duration) -> ConfigBuilder<AgentScope> {
-    // With a global timeout, ureq starts a resolver thread for each request.
+    // Use per-phase timeouts: with a global timeout, ureq starts a resolver thread for each
+    // request.
     let timeout = Some(timeout);
     Agent::config_builder()
         .http_status_as_error(false)
@@ -325,7 +326,8 @@ fn header_map(headers: &[httparse::Header<'_>]) -> HeaderMap {
     headers.iter().map(convert).collect()
 }
 
-/// Reads up to and including the empty line. `None` if the connection ends before.
+/// Reads an HTTP head, including the final empty line. Returns `None` if the connection closes
+/// first.
 fn read_head(reader: &mut impl BufRead) -> Option<Vec<u8>> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -334,7 +336,8 @@ fn read_head(reader: &mut impl BufRead) -> Option<Vec<u8>> {
     Some(head)
 }
 
-/// Reads a body that is chunked or has a `Content-Length`. `None` if the connection ends before.
+/// Reads a body that is chunked or has a `Content-Length`. Returns `None` if the connection closes
+/// first.
 fn read_body(reader: &mut impl BufRead, headers: &HeaderMap) -> Option<Vec<u8>> {
     if header(headers, "transfer-encoding") != Some("chunked") {
         let length = header(headers, "content-length");

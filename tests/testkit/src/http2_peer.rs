@@ -37,7 +37,6 @@ pub fn serve(listener: TcpListener) {
     }
 }
 
-/// One connection.
 struct Link {
     socket: TcpStream,
     start: Instant,

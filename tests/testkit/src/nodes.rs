@@ -10,7 +10,7 @@ pub use crate::wait::WAIT;
 
 pub struct Nodes {
     pub nodes: Vec<Server>,
-    /// Holds the secret.
+    /// Directory with the cluster secret file.
     home: Directory,
     /// Extra settings of all nodes.
     settings: Vec<String>,
@@ -59,8 +59,8 @@ impl Nodes {
         all
     }
 
-    /// Starts a new cluster whose members come from an address server at `server_port`. `list`
-    /// first receives the member list.
+    /// Starts a new cluster that gets its members from an address server at `server_port`. `list`
+    /// is called with the member list before the nodes start.
     pub fn with_address_server(count: usize, server_port: u16, list: impl FnOnce(String)) -> Self {
         let home = Directory::new("cluster");
         write_secret(&home, "a secret that all of them know");
@@ -106,7 +106,6 @@ impl Nodes {
         write_secret(&self.home, text);
     }
 
-    /// A connected naming client.
     pub fn client(&self, node: usize) -> Client {
         let address = self.nodes[node].grpc_address();
         let mut client = Client::connect(address, Profile::default()).expect("connect");

@@ -6,7 +6,8 @@ use rustix::net::{bind, getsockname, listen, socket_with, sockopt};
 
 use std::net::{SocketAddr, TcpListener};
 
-/// While the port is closed, a bound socket that does not listen holds it: connections are refused.
+/// A reserved port. While it is closed, a bound but non-listening socket holds it, so connections
+/// are refused.
 pub struct Port {
     _reservation: OwnedFd,
     address: SocketAddr,
@@ -32,7 +33,8 @@ impl Port {
         self.address.port()
     }
 
-    /// The listener, while the port is open. It stays open until this copy is dropped, too.
+    /// Returns a clone of the listener if the port is open. The port stays open until the clone is
+    /// dropped too.
     pub fn listener(&self) -> Option<TcpListener> {
         self.listener.as_ref().map(|listener| listener.try_clone().expect("a descriptor"))
     }

@@ -19,7 +19,7 @@ impl Random {
     }
 }
 
-/// Spreads a number over all bits.
+/// The SplitMix64 finalizer: makes every output bit depend on all input bits.
 pub fn mix(number: u64) -> u64 {
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

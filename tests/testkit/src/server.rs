@@ -26,7 +26,7 @@ const PORT_LAST: u16 = 31_000;
 /// HTTP ports per process. Only every second port is used, because a node's peer port follows its
 /// gRPC port.
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
-/// Bound on a start or a stop. It only ends a test that would hang.
+/// Timeout for starting or stopping the server. It is generous and only guards against hangs.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval while the server starts or stops.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -247,7 +247,7 @@ impl Directory {
         let number = NEXT_DIRECTORY.fetch_add(1, Ordering::Relaxed);
         let name = format!("{prefix}-{}-{number}", std::process::id());
         let path = paths::temporary().join(name);
-        // A killed test process with the same id may have left it behind.
+        // A killed test process with the same PID may have left this directory behind.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).expect("make a temporary directory");
         Self(std::sync::Arc::new(RemoveOnDrop(path)))
@@ -291,13 +291,13 @@ fn spawn(
         command.arg(format!("--data={bytes}")).arg(binary);
     }
     if arguments.iter().any(|argument| argument == "--cores") {
-        // The test depends on its number of shards.
+        // Ignore `NACRE_SHARDS`, because a test that sets `--cores` depends on the shard count.
         command.env_remove("NACRE_SHARDS");
     }
     command
         .args(["--host", "127.0.0.1", "--port", &http_port.to_string(), "--data"])
         .arg(home.path().join("data"))
-        // Many servers run side by side, and the console has one default port on a host.
+        // Disable the console's own port, which would collide between servers on one host.
         .args(["-D", "nacos.deployment.type=server"])
         .args(arguments)
         .envs(environment.iter().map(|(name, value)| (name, value)))
@@ -321,8 +321,9 @@ pub fn free_port() -> u16 {
     panic!("no free ports from {first}");
 }
 
-/// The probe binds but does not listen. A process that another thread is spawning holds a copy of
-/// the socket until it calls exec, and a listening copy would keep the server from binding.
+/// Checks whether a port is free by binding without listening. A process that another thread is
+/// spawning holds a copy of the socket until exec, and a listening copy would keep the server from
+/// binding.
 fn is_free(port: u16) -> bool {
     let flags = SocketFlags::CLOEXEC;
     let probe =
@@ -342,7 +343,7 @@ pub fn try_lock(name: &str) -> Option<UnixListener> {
 fn reserved_port_base() -> u16 {
     static OWN: OnceLock<(u16, UnixListener)> = OnceLock::new();
     let take = || loop {
-        // The gRPC ports lie between the ranges.
+        // Leave a gap after each range for the corresponding gRPC ports.
         let mut ranges = (PORT_FIRST..PORT_LAST).step_by(2 * usize::from(GRPC_PORT_OFFSET));
         match ranges.find_map(|first| Some((first, try_lock(&format!("ports-{first}"))?))) {
             Some(range) => return range,

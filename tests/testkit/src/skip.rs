@@ -6,11 +6,11 @@ use std::process::Command;
 /// Reports that the calling test is skipped. The caller then returns.
 ///
 /// # Panics
-/// With `CI=true`: every test must run there.
+/// If `CI=true`, because no test may be skipped in CI.
 pub fn skipped(reason: &str) {
     let thread = std::thread::current();
     let line = format!("skipped: {} ({})\n", reason.trim(), thread.name().unwrap_or("a test"));
-    // libtest captures `eprintln!` and discards it when the test passes.
+    // Write to stderr directly: libtest captures `eprintln!` and discards it when the test passes.
     let _ = std::io::stderr().write_all(line.as_bytes());
     let is_ci = std::env::var_os("CI").is_some_and(|ci| ci == "true");
     assert!(!is_ci, "a test must not be skipped with CI=true: {reason}");

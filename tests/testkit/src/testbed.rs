@@ -18,9 +18,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Deadline of a wait. It only ends a test that would hang.
+/// Timeout for all waits. It is generous and only guards against hangs.
 pub const DEADLINE: Duration = Duration::from_secs(120);
-/// For tests that an election would disturb: a busy machine can stall a node for a second or two.
+/// A setting with a longer election timeout, for tests that an election would disturb. A busy
+/// machine can stall a node for a second or two.
 pub const STABLE_LEADER: &str = "nacre.raft.election-timeout-ms=3000";
 pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -94,8 +95,8 @@ impl Testbed {
         })
     }
 
-    /// Whether exactly `members` are the voters of one cluster, each of them is ready, and
-    /// `nacre status` succeeds on each. Returns the cluster id, or the first problem.
+    /// Checks that `members` are exactly the voters of one cluster, that each is ready, and that
+    /// `nacre status` succeeds on each. Returns the cluster ID, or the first problem.
     pub fn health(&self, members: &[usize]) -> Result<String, String> {
         if let Some(node) = members.iter().find(|&&node| !self[node].endpoint().is_ready()) {
             return Err(format!("node {node} is not ready"));

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// Bound on a wait. It only ends a test that would hang, and is generous, since all tests share the
+/// Timeout for all waits. It only guards against hangs, and is generous because all tests share the
 /// machine.
 pub const WAIT: Duration = Duration::from_secs(90);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);

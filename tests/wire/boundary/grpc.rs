@@ -1,4 +1,4 @@
-//! Every field of the typed API, of Nacos' gRPC requests and of xDS requests.
+//! Boundary values for every field of the typed API, of Nacos' gRPC requests and of xDS requests.
 
 use super::{IP, NAME, Values, abbreviated, against_both};
 use crate::wire::support::{WAIT, client, client_as};
@@ -17,7 +17,7 @@ use protox::prost_reflect::{
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Elements of the longest list or map.
+/// Number of elements in the longest list or map.
 const ELEMENTS: usize = 70_000;
 
 /// Sends one message and waits for the first frame of the response. A stream that has nothing to
@@ -112,10 +112,10 @@ fn variants(descriptor: &MessageDescriptor, values: &mut Values) -> Vec<(String,
 }
 
 #[test]
-fn every_field_of_the_proto_files_takes_boundary_values() {
+fn every_proto_field_handles_boundary_values() {
     let send = |server: &Server, values: &mut Values| {
         let pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
-        // Nacos' own services carry JSON; see below.
+        // Skip Nacos' own services: they carry JSON and have their own test below.
         let services = pool.services().filter(|service| !service.package_name().is_empty());
         let mut requests = 0;
         for service in services {
@@ -133,7 +133,7 @@ fn every_field_of_the_proto_files_takes_boundary_values() {
 }
 
 #[test]
-fn xds_resource_names_take_boundary_values() {
+fn xds_resource_names_handle_boundary_values() {
     const PATH: &str =
         "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
     const TYPES: [&str; 4] = [
@@ -219,7 +219,7 @@ fn json_values(recorded: &Value, values: &mut Values) -> Vec<Value> {
 }
 
 #[test]
-fn every_field_of_nacos_requests_takes_boundary_values() {
+fn every_nacos_request_field_handles_boundary_values() {
     let recorded = recorded();
     for kind in Kind::ALL.into_iter().filter(|kind| kind.module() != Module::Internal) {
         let is_recorded = recorded.keys().any(|(name, _)| Kind::of(name) == kind);

@@ -1,4 +1,4 @@
-//! Every parameter of every route of the HTTP API.
+//! Boundary values for every parameter of every HTTP route.
 
 use super::{IP, NAME, Values, abbreviated, against_both};
 use nacre_testkit::http::raw::RawConnection;
@@ -139,6 +139,6 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
 }
 
 #[test]
-fn every_http_parameter_takes_boundary_values() {
+fn every_http_parameter_handles_boundary_values() {
     against_both(send_all, 5_000);
 }

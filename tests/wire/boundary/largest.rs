@@ -14,11 +14,11 @@ use protox::prost_reflect::{
 };
 use serde_json::{Value, json};
 
-/// Leaves room for the other fields of a gRPC message.
+/// Size of the large field: the 10 MiB gRPC message limit, less space for the other fields.
 const MESSAGE_BYTES: usize = (10 << 20) - 4_096;
 const LIST_ITEMS: usize = 65_536;
 
-/// The beginning, the repeated element and the end of a value.
+/// Templates for large values: prefix, repeated element and suffix.
 const SHAPES: [[&str; 3]; 3] =
     [["[", "{},", "{}]"], [r#"{"items":["#, "0,", "0]}"], ["", "a=b,", "a=b"]];
 
@@ -46,7 +46,7 @@ fn filled([start, element, end]: [&str; 3], bytes: usize) -> String {
     [start, &element.repeat((bytes - start.len() - end.len()) / element.len()), end].concat()
 }
 
-/// Sends one request whose body has this size, with `tested` in it.
+/// Sends one request in which the parameter `tested` fills the body to `bytes`.
 fn send_http(
     (node, token): (&Node, &str),
     (method, path): (&str, &str),
@@ -95,7 +95,7 @@ fn every_http_route_survives_its_largest_request() {
             send_http((&node, &guest), route, (&all, &tested[0]), (SHAPES[0], bytes));
             for (index, parameter) in tested.iter().enumerate() {
                 let is_structured = STRUCTURED.contains(&&*parameter.name);
-                // CI samples the other parameters.
+                // By default, only a sample of the unstructured parameters is tested.
                 let is_sampled = (index + handlers.len()) % tested.len() == 0;
                 for (number, shape) in SHAPES.into_iter().enumerate() {
                     if is_complete || is_structured || is_sampled && number == requests % 3 {
@@ -110,8 +110,8 @@ fn every_http_route_survives_its_largest_request() {
     assert_alive(&node);
 }
 
-/// For each repeated field, also of nested messages: a message that has only one element of it.
-/// Repeating its encoding appends elements.
+/// Returns, for each repeated field (including nested ones), a message with a single element in
+/// that field. Repeating its encoding appends elements.
 fn elements(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
     let mut all = Vec::new();
     for field in descriptor.fields() {

@@ -121,7 +121,7 @@ fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
 }
 
 #[test]
-fn a_change_beyond_the_log_is_a_full_list_and_deltas_resume() {
+fn delta_log_overflow_sends_a_full_list_then_deltas_resume() {
     let server = super::server(&[]);
     let (provider, service) = (client(&server), service("s"));
     let at = |ip| (1..=100).map(|port| instance(ip, port, &[])).collect::<Vec<_>>();
@@ -137,7 +137,8 @@ fn a_change_beyond_the_log_is_a_full_list_and_deltas_resume() {
     assert_eq!(subscriber.deltas, 1);
 }
 
-/// Providers share addresses. The padding fills the flow-control window of a paused subscriber.
+/// Creates an instance from a small address range, so that providers overlap. The padding fills the
+/// flow-control window of a paused subscriber.
 fn random_instance(random: &mut Random) -> Published {
     let padding = random.below(3).to_string().repeat(900);
     Published {
@@ -191,8 +192,8 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
         }
         subscribers.iter_mut().for_each(|subscriber| subscriber.assert_converges(&server));
         if round == 2 {
-            // So soon after the server's start, only streams without `after_revision` are sent an
-            // empty list.
+            // Resubscribe without `after_revision`: this soon after startup, only such streams are
+            // sent an empty list.
             for subscriber in &mut subscribers {
                 let request = SubscribeRequest { after_revision: 0, ..subscriber.request.clone() };
                 *subscriber = Subscriber::new(&server, request);

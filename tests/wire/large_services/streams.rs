@@ -16,7 +16,7 @@ const CREDIT_BYTES: u32 = 16 << 10;
 
 pub struct Streams {
     peer: RawPeer,
-    /// The incomplete messages of the streams 1, 3, 5 and so on.
+    /// Partially received messages, one buffer per stream (IDs 1, 3, 5, …).
     buffers: Vec<Vec<u8>>,
     /// Bytes that were read but not yet credited, by stream; 0 is the connection.
     uncredited: HashMap<u32, u32>,
@@ -67,7 +67,8 @@ impl Streams {
         self.try_next(WAIT).expect("a message")
     }
 
-    /// `None` if no frame arrives in time. Panics if the server ends a stream or the connection.
+    /// Returns the next message, or `None` if no frame arrives in time. Panics if the server ends a
+    /// stream or the connection.
     pub fn try_next<R: Message + Default>(&mut self, timeout: Duration) -> Option<(usize, R)> {
         loop {
             for (index, buffer) in self.buffers.iter_mut().enumerate() {

@@ -27,7 +27,8 @@ fn watchers(server: &Server, streams: usize) -> Streams {
     connection
 }
 
-/// The line break makes the stored form differ from the one that is sent.
+/// Builds config content with a line break, so that its stored form differs from the one sent to
+/// clients.
 fn content(version: usize, bytes: usize) -> String {
     format!("{version}\n{}", "x".repeat(bytes))
 }
@@ -71,10 +72,11 @@ fn watchers_on_one_connection_all_get_large_updates() {
     }
 }
 
-/// Each filter has its own message, and together they exceed the limit.
+/// Each filter needs its own encoded message, and together the messages exceed the memory limit.
 #[test]
 fn subscribers_with_different_filters_wait_for_memory() {
-    // At this limit, a list that another core is encoding can exceed the headroom for backlogs.
+    // Use one shard: at this memory limit, a list that another core is encoding can exceed the
+    // headroom for backlogs.
     let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB", "-D", "nacre.shards=1"]);
     let (provider, padding) = (client(&server), "x".repeat(900));
     let batch: Vec<_> =

@@ -1,7 +1,8 @@
 //! The permission matrix of a user who may read one group, and of a revoked one, generated from the
 //! HTTP route table, the gRPC request types and the typed API's methods.
 //!
-//! No response may contain a secret that its request did not, and nothing may be changed.
+//! No response may contain a secret string that was not in its request, and no request may change
+//! any data.
 
 use super::{Node, call};
 use crate::http::raw::RawConnection;
@@ -14,7 +15,8 @@ use nacre_proto::request::Kind;
 use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
 use serde_json::json;
 
-/// Strings that occur only in the other group: its name, and names and contents in it.
+/// Strings that occur only in the forbidden group: its name, and the names and contents of its
+/// resources.
 const SECRETS: [&str; 5] = ["zgroup", "zname", "zdeleted", "zcontent", "127.0.0.77"];
 
 /// The groups and names that requests target.
@@ -68,7 +70,8 @@ fn watch_events(node: &Node, token: &str) -> GrpcStream<WatchEventsResponse> {
     events
 }
 
-/// Fills both groups. Returns a client that publishes, subscribes and listens in the other one.
+/// Fills the permitted and the forbidden group. Returns the client that holds their instances,
+/// subscriptions and listeners.
 fn populate(node: &Node) -> Client {
     let client = node.client("naming");
     for (group, name, content, ip) in [
@@ -174,7 +177,8 @@ fn typed_methods(node: &Node, reader: &str, revoked: &str) {
         for token in ["", revoked] {
             assert!(status(("g", "own"), token).starts_with("16 "), "{path} is UNAUTHENTICATED");
         }
-        // The event stream names no group; it is filtered.
+        // `WatchEvents` names no group, so its events are filtered instead of the call being
+        // denied.
         if !path.ends_with("/WatchEvents") {
             let denied = status(("zgroup", "zname"), reader);
             assert!(denied.starts_with("7 "), "{path}: {denied}");

@@ -17,7 +17,7 @@ pub fn is_accepted(node: &Node, token: &str) -> bool {
     node.send("GET", READ, token).status == 200
 }
 
-/// Whether the token can neither read, renew itself nor set a password.
+/// Returns true if the token is rejected for reading, for renewal and for setting a password.
 pub fn is_revoked(node: &Node, name: &str, token: &str) -> bool {
     let set_password = format!("/v3/auth/user?username={name}&newPassword=stolen-secret");
     let requests = [("GET", READ), ("POST", "/v1/auth/login"), ("PUT", &set_password)];
@@ -30,7 +30,7 @@ pub fn metric(node: &Node, name: &str) -> f64 {
     value.map_or(0.0, |value| value.parse().expect("a number"))
 }
 
-/// Everything that a token can keep open.
+/// One of each kind of long-lived session that a token can open.
 pub struct Sessions {
     connections: Vec<Client>,
     streams: Vec<GrpcStream<()>>,
@@ -69,12 +69,12 @@ impl Sessions {
         let lines = format!("long-pulling-timeout: 300000\r\naccessToken: {token}\r\n");
         until("no long poll is held", || metric(node, "nacre_config_long_polls") <= 1.0);
         poll.begin("POST", target, &lines, b"");
-        // WatchConfig holds one, too.
+        // Expect two long polls, because `WatchConfig` also holds one.
         until("the poll is held", || metric(node, "nacre_config_long_polls") >= 2.0);
         Self { connections: connections.map(connect).into(), streams, poll }
     }
 
-    /// Waits until the server has ended them all, and removed their instances.
+    /// Waits until the server has closed all sessions and removed their instances.
     pub fn assert_ended(mut self, node: &Node) {
         for client in &self.connections {
             client.wait_closed(WAIT).expect("the server closes the connection");
@@ -127,7 +127,7 @@ pub fn resets_and_deletions_revoke(node: &mut Node) {
     let login =
         node.send("POST", "/v1/auth/login?username=reset&password=second-secret", &reset[0]);
     let renewed = login.json()["accessToken"].as_str().expect("a token").to_owned();
-    // The switch entry that holds the baselines cannot be overwritten.
+    // Updating a switch must not overwrite the stored token revocation baselines.
     node.admin_ok("PUT", "/v3/admin/ns/ops/switches?entry=batch&value=true");
     for is_restarted in [false, true] {
         if is_restarted {

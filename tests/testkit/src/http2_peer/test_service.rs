@@ -52,7 +52,7 @@ struct Call {
 pub struct TestService {
     calls: HashMap<u32, Call>,
     replies: Vec<(u32, Reply)>,
-    /// Whether the next message was compressed.
+    /// True if the message about to be delivered arrived compressed.
     is_compressed: bool,
 }
 
@@ -80,7 +80,8 @@ impl Service for TestService {
                 _ => {}
             }
         }
-        // A stream's request asks for compression only after the response headers have been sent.
+        // A streaming request selects compression only after the response headers are sent, so
+        // those always announce gzip.
         let is_custom = common != (head.len(), trailers.len()) || method.id == OUTPUT;
         let custom_blocks = is_custom.then_some((head, trailers));
         self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
@@ -143,7 +144,7 @@ impl Call {
     }
 }
 
-/// The only message of a response.
+/// Builds the single, final message of a response.
 fn last_message(message: &impl Message) -> Reply {
     Reply::Message { bytes: message.encode_to_vec(), compressed: false, is_last: true }
 }
@@ -154,7 +155,7 @@ fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Reply {
     Reply::Message { bytes: Response { payload }.encode_to_vec(), compressed, is_last }
 }
 
-/// The status that a request asks for.
+/// Builds the error status that the request asks the server to return.
 fn echo_status(status: EchoStatus) -> Reply {
     // The interop cases request no other status.
     assert_eq!(status.code, Status::Unknown as i32);
@@ -238,7 +239,7 @@ impl TestService {
     }
 }
 
-/// A message with its prefix.
+/// Returns the gRPC length prefix and the message, gzipped if `compressed`.
 fn framed(bytes: Vec<u8>, compressed: bool) -> ([u8; 5], Vec<u8>) {
     if !compressed {
         return (Prefix::write(bytes.len()), bytes);

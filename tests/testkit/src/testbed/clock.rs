@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 pub struct Clock {
-    /// Contains the shift in seconds. Without this file, the library is not loaded.
+    /// File with the clock offset in seconds. If it does not exist, the library is not loaded.
     control: PathBuf,
 }
 
@@ -25,7 +25,8 @@ impl Clock {
         }
     }
 
-    /// Allows shifting the clock while the node runs, from its next start.
+    /// Makes the node load the library at its next start, so that the clock can be shifted while it
+    /// runs.
     pub fn enable(&self) {
         if !self.control.exists() {
             self.shift(0);

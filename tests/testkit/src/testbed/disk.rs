@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// `disk.c` uses the names of the variants.
+/// An injected disk fault. `disk.c` refers to the variants by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskFault {
     /// A sync blocks until the fault ends.
@@ -20,7 +20,7 @@ pub enum DiskFault {
 }
 
 pub struct Disk {
-    /// Contains one file for the active fault.
+    /// Directory in which a file named after the active fault enables it.
     control: PathBuf,
     fault: Option<DiskFault>,
 }

@@ -34,7 +34,8 @@ pub struct Rule {
     /// The node that opened the connection.
     pub from: Option<usize>,
     pub to: Option<usize>,
-    /// The kind is known from the first request on, so the handshake passes such a rule.
+    /// A connection's kind is known only from its first request, so a rule with a kind never blocks
+    /// the handshake.
     pub kind: Option<ConnectionKind>,
     pub age: Option<Age>,
 }
@@ -60,7 +61,7 @@ impl Rule {
         Self { age: Some(age), ..self }
     }
 
-    /// The same rule for the connections that are opened in the opposite direction.
+    /// Returns this rule with source and destination swapped.
     pub fn reversed(self) -> Self {
         Self { from: self.to, to: self.from, ..self }
     }
@@ -123,13 +124,15 @@ const TLS_HEADER_BYTES: usize = 5;
 const TLS_ENCRYPTED: u8 = 23;
 /// The content type and the authentication tag of an encrypted record.
 const TLS_OVERHEAD_BYTES: usize = 17;
-/// The message header, the service, and the slot range.
+/// Size of a core link request: message header, service and slot range.
 const LINK_REQUEST_BYTES: usize = 8 + 1 + 4;
 
-/// The kind of the connection whose client began with `sent`; `None` until its first request.
+/// Determines a connection's kind from the bytes that its client has `sent`. Returns `None` until
+/// the first request.
 ///
-/// The traffic is encrypted, but record lengths are not. The end of the TLS handshake and the hello
-/// precede the first request, and only the request for a core link has its length.
+/// The traffic is encrypted, but record lengths are visible. The first request is the third
+/// encrypted record, after the end of the TLS handshake and the hello. A core link request is
+/// recognized by its unique length.
 pub(super) fn classify(mut sent: &[u8]) -> Option<ConnectionKind> {
     let records = std::iter::from_fn(|| {
         let [content_type, _, _, high, low] = *sent.first_chunk::<TLS_HEADER_BYTES>()?;

@@ -39,9 +39,9 @@ const CUT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link {
     pub delay: Duration,
-    /// Shared by all connections between the two nodes.
+    /// Bandwidth limit, shared by all connections between the two nodes.
     pub bits_per_second: Option<u64>,
-    /// Nothing is delivered, and no error is reported.
+    /// If true, traffic is silently dropped.
     pub is_cut: bool,
 }
 
@@ -62,7 +62,7 @@ type Direction = (usize, usize);
 #[derive(Default)]
 struct State {
     links: HashMap<Direction, Link>,
-    /// When a throttled link has transmitted everything in its queue.
+    /// The time at which each throttled link will have transmitted its queue.
     idle_at: HashMap<Direction, Instant>,
     bytes: HashMap<Direction, u64>,
     /// The address and the process id of each running node.
@@ -110,7 +110,8 @@ pub struct Network {
 
 impl Network {
     pub fn new() -> Arc<Self> {
-        // A subnet is not reused within a process, where clients of an earlier test may linger.
+        // Never reuse a subnet within a process, because clients of an earlier test may still be
+        // running.
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let reserve = |_| {
             let number = std::process::id() * 61 + NEXT.fetch_add(1, Ordering::Relaxed);
@@ -147,7 +148,8 @@ impl Network {
         self.update_listeners();
     }
 
-    /// Listens for exactly the nodes that run and whose port the firewall does not close.
+    /// Opens or closes listeners so that there is one for each running node whose port the firewall
+    /// leaves open.
     fn update_listeners(&self) {
         let mut listeners = self.listeners.lock().expect("a lock");
         let state = self.state.lock();
@@ -254,7 +256,8 @@ async fn forward(
     };
     let number = state.lock().firewall.accept();
     let running = state.lock().running.clone();
-    // On another thread: a burst of new connections must not delay the established ones.
+    // Find the source node on another thread, so that a burst of new connections does not delay
+    // established ones.
     let owner = tokio::task::spawn_blocking(move || {
         let inode = socket_inode(source, proxy)?;
         running.into_iter().find(|(_, (_, pid))| owns_socket(*pid, inode))
@@ -322,7 +325,7 @@ impl Flow {
     }
 }
 
-/// Relays one direction of a connection until its end has been delivered.
+/// Relays one direction of a connection until EOF has been delivered.
 async fn relay(
     flow: &Flow,
     direction: Direction,
@@ -330,7 +333,7 @@ async fn relay(
     mut writer: WriteHalf<'_>,
 ) -> io::Result<()> {
     let state = &flow.state;
-    // What the client has sent while the kind of the connection is unknown.
+    // The client's first bytes, collected until they identify the connection's kind.
     let mut opening = (direction.0 == flow.connection().from).then(Vec::new);
     // Chunks with their arrival times. An empty chunk is the end of the stream.
     let mut in_flight: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();

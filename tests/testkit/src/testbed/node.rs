@@ -14,13 +14,13 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
-/// Killed when dropped. Changes of the public fields apply at the next start.
+/// A testbed node, killed when dropped. Changes to the public fields apply at the next start.
 pub struct Node {
     pub binary: PathBuf,
     pub data: PathBuf,
-    /// `nacos.member.list`.
+    /// The value of `nacos.member.list`.
     pub list: Vec<String>,
-    /// `key=value`.
+    /// Extra settings, each as `key=value`.
     pub settings: Vec<String>,
     pub disk: Disk,
     pub clock: Clock,
@@ -74,7 +74,7 @@ impl Node {
         &self.endpoint
     }
 
-    /// The address in member lists.
+    /// The address under which this node appears in member lists.
     pub fn address(&self) -> String {
         format!("{}:{HTTP_PORT}", advertised(self.endpoint.ip()))
     }
@@ -151,7 +151,7 @@ impl Node {
         self.wait_exit()
     }
 
-    /// `nacre ARGUMENTS --data DIR`.
+    /// Builds the command `nacre ARGUMENTS --data DIR` for this node's data directory.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.args(arguments).arg("--data").arg(&self.data).stdin(Stdio::null());
