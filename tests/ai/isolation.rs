@@ -232,4 +232,18 @@ fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
     let scope = [namespace, ("mcpName", "hidden"), ("scope", "PRIVATE")];
     owner.put("/v3/admin/ai/mcp/scope", &scope).data();
     assert_eq!([&other, &owner].map(access), [[false; 4], [true; 4]]);
+
+    let open = [namespace, ("serviceName", "open"), ("ip", "127.0.0.1"), ("port", "1")];
+    assert_eq!(other.post("/v1/ns/instance", &open).status, 200);
+    let watch = json!({
+        "groupKeyPattern": "endpoints>>*>>*", "receivedGroupKeys": [], "watchType": "WATCH",
+        "initializing": true,
+    });
+    let is_named = |http: &Http| {
+        let grpc = http.grpc();
+        assert_eq!(grpc.call("NamingFuzzyWatchRequest", watch.clone())["resultCode"], 200);
+        let push = grpc.client.next_push(WAIT).expect("the initial names");
+        String::from_utf8_lossy(&push.body).contains("hidden::")
+    };
+    assert_eq!([&other, &owner].map(is_named), [false, true]);
 }

@@ -14,6 +14,8 @@ pub mod patterns;
 
 use crate::auth::ResourceKind;
 use crate::auth::request::watched;
+use crate::auth::resource::for_service;
+use crate::config::class::MCP_SERVICE_GROUP;
 use crate::containers::slab::END;
 use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
@@ -51,9 +53,7 @@ pub trait FuzzyModule {
     /// Called when the server has ended a watch, to release state on other cores.
     fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
     /// Returns true if this change of a watched name may be sent to the connection in this slot.
-    fn discloses(_: &mut Context, _slot: u32, _: &Self::Name, _: NameChange) -> bool {
-        true
-    }
+    fn discloses(cx: &mut Context, slot: u32, name: &Self::Name, change: NameChange) -> bool;
     fn sync(request_id: u64, sync: &FuzzySync<'_, Self::Name>) -> Body;
     fn change(request_id: u64, name: &Self::Name, change: NameChange) -> Body;
 }
@@ -95,6 +95,13 @@ impl FuzzyModule for Services {
         let directory = cx.env.map.directory(parsed.namespace());
         let waiter = Waiter::without_response(conn);
         cx.env.queues.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
+    }
+
+    /// Withholds the services of other users' private MCP servers.
+    fn discloses(cx: &mut Context, slot: u32, service: &ServiceKey, _: NameChange) -> bool {
+        service.group() != MCP_SERVICE_GROUP
+            || !cx.conns.has_user(slot)
+            || cx.conns.may_read(cx.conns.at(slot), &cx.env.config_tables, &for_service(service))
     }
 
     fn sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
@@ -191,12 +198,16 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         cx: &mut Context,
         conn: ConnKey,
         watch: &Watch,
-        differences: Vec<(M::Name, NameChange)>,
+        mut differences: Vec<(M::Name, NameChange)>,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
         if cx.env.phase == Phase::Stopping || cx.conns.get(conn).is_none() {
             return Ok(());
         }
+        // A deletion names only what the client has sent.
+        differences.retain(|(name, change)| {
+            *change == NameChange::Deleted || M::discloses(cx, conn.slot, name, *change)
+        });
         let timing = M::timing(&cx.env.settings);
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
         if fuzzy.position(&watch.pattern).is_none() {
