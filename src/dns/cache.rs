@@ -17,12 +17,13 @@ use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{Task, run_blocking, sleep, spawn, with_timeout};
+use nacre_shards::config::table::Tables;
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, Name};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::{Filter, View};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -73,6 +74,8 @@ pub struct NameCache {
     epoch: Epoch,
     metrics: Metrics,
     logged_ms: Cell<u64>,
+    /// Set if the services of private MCP servers must not be resolved.
+    pub tables: OnceCell<Arc<Tables>>,
 }
 
 impl NameCache {
@@ -83,7 +86,7 @@ impl NameCache {
         metrics: Metrics,
     ) -> Self {
         let (names, logged_ms) = (RefCell::default(), Cell::new(0));
-        Self { names, settings, shard_client, epoch, metrics, logged_ms }
+        Self { names, settings, shard_client, epoch, metrics, logged_ms, tables: OnceCell::new() }
     }
 
     #[cfg(test)]
@@ -220,7 +223,12 @@ impl NameCache {
         let [namespace, group, service] = [namespace, group, service].map(str::to_owned);
         let name = Name { namespace, group, service };
         match self.shard_client.call(Call::FindByLabels { name }).await {
-            CallResult::Services { services, .. } => Ok(services),
+            CallResult::Services { mut services, .. } => {
+                if let Some(tables) = self.tables.get() {
+                    services.retain(|it| !tables.identities().load().is_private_service(it));
+                }
+                Ok(services)
+            }
             _ => Err(()),
         }
     }

@@ -137,6 +137,11 @@ impl Dns {
         Self { readiness, ..self }
     }
 
+    /// Omits the services of private MCP servers, because DNS clients are anonymous.
+    pub fn hide_private_services(&self, tables: Arc<nacre_shards::config::table::Tables>) {
+        self.cache.tables.get_or_init(|| tables);
+    }
+
     /// An unpredictable random number.
     fn random(&self) -> u64 {
         self.random_count.set(self.random_count.get().wrapping_add(1));

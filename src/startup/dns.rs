@@ -27,6 +27,9 @@ impl DnsSockets {
         let (core, time) = (&reactor.core_state, (shared.epoch, shared.redo.clone()));
         let dns =
             nacre_dns::Dns::new(settings, core.shard_client.clone(), time, core.metrics.clone());
+        if shared.policy.clients {
+            dns.hide_private_services(shared.tables.clone());
+        }
         self.0.serve(dns.with_readiness(shared.readiness.clone()).into());
     }
 }

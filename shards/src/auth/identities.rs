@@ -215,6 +215,11 @@ impl Identities {
         self.private.contains(name)
     }
 
+    /// Returns true if the service holds the endpoints of a private MCP server.
+    pub fn is_private_service(&self, service: &crate::key::ServiceKey) -> bool {
+        self.private.contains_service(service)
+    }
+
     /// Whether a resource belongs to another user's private AI resource.
     pub fn is_hidden(&self, user: &Subject, resource: &Resource<'_>) -> bool {
         self.private.hides(resource, &user.name) && !self.is_administrator(user)

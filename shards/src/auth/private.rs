@@ -2,7 +2,7 @@
 //! permission.
 
 use super::resource::{Resource, ResourceKind};
-use crate::key::{ConfigName, PUBLIC};
+use crate::key::{ConfigName, PUBLIC, ServiceKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -67,6 +67,14 @@ impl PrivateConfigs {
         let namespace = Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC);
         let item = (kind, group.trim(), name.trim());
         self.0.get(namespace).is_some_and(|claims| hides(claims, item, user))
+    }
+
+    pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
+        let claims = self.0.get(service.namespace()).and_then(|it| it.get(service.group()));
+        let covers = |it: &Arc<Claim>| {
+            it.kind == ResourceKind::Naming && it.data_ids.contains(service.service())
+        };
+        claims.is_some_and(|claims| claims.iter().any(covers))
     }
 
     pub(super) fn contains(&self, name: ConfigName<'_>) -> bool {

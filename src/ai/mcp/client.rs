@@ -206,8 +206,10 @@ async fn find(cx: &Context) -> Result<Response> {
     }
     let (total, mut summaries) = (results.len(), Vec::new());
     for record in page.slice(results) {
-        summaries.extend(published_summary(cx.store(), record)?);
+        if let Some(mut summary) = published_summary(cx.store(), record)? {
+            nulls::add_to_server(&mut summary);
+            summaries.push(crate::work::to_raw_json(&summary)?);
+        }
     }
-    summaries.iter_mut().for_each(nulls::add_to_server);
     Ok(Response::page(total, page, summaries))
 }

@@ -76,7 +76,10 @@ pub fn conform(server: &mut Value) {
     }
     retain(server, "icons", |icon| url(&icon["src"]).is_some());
     for icon in items_mut(server, "icons") {
+        const TYPES: [&str; 5] =
+            ["image/png", "image/jpeg", "image/jpg", "image/svg+xml", "image/webp"];
         keep_if(icon, "sizes", Value::is_array);
+        keep_if(icon, "mimeType", |kind| TYPES.iter().any(|it| kind == it));
     }
     items_mut(server, "packages").iter_mut().for_each(conform_package);
     let is_complete = |it: &Value| {
@@ -93,6 +96,9 @@ fn conform_package(package: &mut Value) {
     keep_if(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
     keep_if(package, "registryBaseUrl", |url| text(url).is_some());
     keep_if(package, "fileSha256", |digest| text(digest).is_some());
+    if let Some(Value::String(digest)) = package.get_mut("fileSha256") {
+        digest.make_ascii_lowercase();
+    }
     keep_if(package, "transport", |transport| text(&transport["type"]).is_some());
     fill(package, "transport", json!({"type": "stdio"}));
     conform_inputs(package, "environmentVariables");
@@ -102,8 +108,9 @@ fn conform_package(package: &mut Value) {
     for list in ["runtimeArguments", "packageArguments"] {
         for argument in items_mut(package, list) {
             conform_input(argument);
-            keep_if(argument, "type", |kind| kind == "positional" || kind == "named");
-            let kind = if has_name(argument) { "named" } else { "positional" };
+            let is_named = has_name(argument);
+            keep_if(argument, "type", |kind| kind == "positional" || kind == "named" && is_named);
+            let kind = if is_named { "named" } else { "positional" };
             fill(argument, "type", kind.into());
             // A positional argument needs a value or a hint, and secret values have been removed.
             if argument["type"] == "positional" && argument["value"].is_null() {
