@@ -2,20 +2,23 @@
 
 use crate::client::HEALTH_CHECK;
 use crate::context::{Context, set, until};
-use crate::http_client::{self, HttpError, NAME};
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::process::CommandError;
 use crate::report::Component;
 use crate::settings::service::{Check, Service};
 use crate::settings::value::Probe;
+use crate::{NAME, http_client};
 use http::StatusCode;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
-use nacre_transport::outbound::{Endpoint, grpc};
+use nacre_transport::outbound::http::RequestError;
+use nacre_transport::outbound::{Endpoint, connect_tokio, grpc};
 use serde_json::Value;
 use std::io;
 use std::process::Stdio;
 use std::rc::Rc;
+use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 /// The statuses with which a response reports a failure, in lower case and without separators.
@@ -43,7 +46,7 @@ enum CheckError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
-    Http(#[from] HttpError),
+    Http(#[from] RequestError),
     #[error(transparent)]
     Grpc(#[from] grpc::CallError),
     #[error(transparent)]
@@ -110,16 +113,25 @@ async fn check(context: &Context, service: &Service) -> Result<(), CheckError> {
     let check = async {
         match probe {
             Probe::None => Ok(()),
-            Probe::Tcp(endpoint) => Ok(http_client::connect(endpoint).await.map(drop)?),
-            Probe::Http(endpoint) => check_http(context, endpoint).await,
+            Probe::Tcp(endpoint) => Ok(connect(endpoint).await.map(drop)?),
+            Probe::Http(endpoint) => check_http(context, endpoint, service.timeout).await,
             Probe::Grpc(endpoint) => check_grpc(endpoint).await,
         }
     };
     timeout(service.timeout, check).await.unwrap_or(Err(CheckError::Timeout))
 }
 
-async fn check_http(context: &Context, endpoint: &Endpoint) -> Result<(), CheckError> {
-    let (status, body) = http_client::request(endpoint, None, None, &context.report).await?;
+async fn connect(endpoint: &Endpoint) -> io::Result<TcpStream> {
+    connect_tokio(&endpoint.host, endpoint.port.unwrap_or(80)).await
+}
+
+async fn check_http(
+    context: &Context,
+    endpoint: &Endpoint,
+    limit: Duration,
+) -> Result<(), CheckError> {
+    let (status, body) =
+        http_client::request(endpoint.url(), None, None, limit, &context.report).await?;
     if !status.is_success() {
         return Err(CheckError::HttpStatus(status));
     }
@@ -149,7 +161,7 @@ async fn check_grpc(endpoint: &Endpoint) -> Result<(), CheckError> {
         concurrent_calls: 1,
     };
     let request = HealthCheckRequest { service: endpoint.target[1..].to_owned() }.encode_to_vec();
-    let stream = http_client::connect(endpoint).await?;
+    let stream = connect(endpoint).await?;
     let response = grpc::call_once(stream, options, HEALTH_CHECK, &request).await?;
     match HealthCheckResponse::decode(response).map(|response| response.status()) {
         Ok(ServingStatus::Serving) => Ok(()),

@@ -6,11 +6,12 @@ mod login;
 use crate::backoff::Backoff;
 use crate::report::{Component, Event, Limit, Report};
 use crate::settings::connection::{ConnectionSettings as Settings, Server};
-use grpc::{CallError, Channel, Responses, UNAUTHENTICATED, UNAVAILABLE};
+use grpc::{CallError, Responses, UNAUTHENTICATED, UNAVAILABLE};
 use http::HeaderValue;
 use login::LoginError;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use nacre_transport::outbound::grpc::Client as Channel;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::IpAddr;
 use std::pin::pin;
@@ -44,9 +45,22 @@ pub struct Client {
 
 pub struct Connection {
     channel: Channel,
+    local_ip: IpAddr,
     server: usize,
     /// A call has timed out or was unavailable, so the next keepalive fails over.
     is_suspect: Cell<bool>,
+}
+
+impl Connection {
+    /// Starts a call and waits for the response headers.
+    async fn open(
+        &self,
+        path: &'static str,
+        request: &impl Message,
+        authorization: Option<HeaderValue>,
+    ) -> Result<Responses, CallError> {
+        Ok(Responses(self.channel.open(path, &request.encode_to_vec(), authorization)?.await?))
+    }
 }
 
 impl Client {
@@ -73,7 +87,7 @@ impl Client {
     }
 
     pub fn local_ip(&self, connection: &Connection) -> IpAddr {
-        *self.local_ip.get_or_init(|| connection.channel.local_ip)
+        *self.local_ip.get_or_init(|| connection.local_ip)
     }
 
     /// Waits for a connection.
@@ -122,8 +136,10 @@ impl Client {
         server: usize,
         accepts_unready: bool,
     ) -> Result<std::convert::Infallible, CallError> {
-        let (channel, driver) = self.timed(Channel::connect(&self.servers()[server])).await?;
-        let connection = Rc::new(Connection { channel, server, is_suspect: Cell::new(false) });
+        let connect = async { Ok(grpc::connect(&self.servers()[server]).await?) };
+        let (channel, driver, local_ip) = self.timed(connect).await?;
+        let connection =
+            Rc::new(Connection { channel, local_ip, server, is_suspect: false.into() });
         let keepalive = async {
             if !self.is_serving(&connection).await? && !accepts_unready {
                 return Err(CallError::NotServing);
@@ -152,7 +168,7 @@ impl Client {
         let request = HealthCheckRequest::default();
         let channel = &connection.channel;
         let mut call =
-            pin!(async { channel.open(HEALTH_CHECK, &request, None).await?.single().await });
+            pin!(async { connection.open(HEALTH_CHECK, &request, None).await?.single().await });
         let response: HealthCheckResponse = loop {
             let before = channel.received_bytes();
             match self.timed(call.as_mut()).await {
@@ -174,7 +190,7 @@ impl Client {
     pub async fn call(
         &self,
         connection: &Connection,
-        path: &str,
+        path: &'static str,
         request: &impl Message,
     ) -> Result<(), CallError> {
         self.unary(connection, path, request, Duration::ZERO).await
@@ -184,31 +200,29 @@ impl Client {
     pub async fn unary<R: Message + Default>(
         &self,
         connection: &Connection,
-        path: &str,
+        path: &'static str,
         request: &impl Message,
         wait: Duration,
     ) -> Result<R, CallError> {
         let attempt = async |authorization| {
-            let call = async {
-                connection.channel.open(path, request, authorization).await?.single().await
-            };
+            let call =
+                async { connection.open(path, request, authorization).await?.single().await };
             timeout(wait + self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
         };
-        self.authorized(connection, attempt).await
+        self.authorized(connection, attempt).await.map_err(|error| error.explain(path))
     }
 
     /// Passes the responses of a streaming call to `read` until the call fails.
     pub async fn stream(
         &self,
         connection: &Connection,
-        path: &str,
+        path: &'static str,
         request: &impl Message,
         read: impl AsyncFn(Responses) -> Result<(), CallError>,
     ) -> Result<(), CallError> {
-        let attempt = async |authorization| {
-            read(connection.channel.open(path, request, authorization).await?).await
-        };
-        self.authorized(connection, attempt).await
+        let attempt =
+            async |authorization| read(connection.open(path, request, authorization).await?).await;
+        self.authorized(connection, attempt).await.map_err(|error| error.explain(path))
     }
 
     /// Repeats a call whenever a rejected token could be replaced. The server decides when a token
@@ -247,7 +261,7 @@ impl Client {
         let (not_before, backoff) = &mut *guard;
         if *self.authorization.borrow() == rejected && Instant::now() >= *not_before {
             let (settings, server) = (&self.settings, &self.servers()[connection.server]);
-            let login = login::authorization(&settings.login, server, &self.report);
+            let login = login::authorization(settings, server, &self.report);
             let result = timeout(settings.timeout, login).await.unwrap_or(Err(LoginError::Timeout));
             self.has_bad_credentials.set(match &result {
                 Ok(value) => Some(value) == rejected.as_ref(),

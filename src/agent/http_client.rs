@@ -1,85 +1,35 @@
-//! Single HTTP/1.1 requests, for logins and health checks. Callers set the timeout.
+//! Runs the shared blocking HTTP client on another thread, for logins and health checks.
 
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::report::{Limit, Report};
-use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
-use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper_util::rt::TokioIo;
-use nacre_transport::outbound::{Endpoint, Trust, connect_tokio};
-use std::io;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use crate::{NAME, atomic};
+use http::StatusCode;
+use http::header::USER_AGENT;
+use nacre_transport::outbound::Trust;
+use nacre_transport::outbound::http::{RequestError, read_body, single_use};
+use std::time::Duration;
 
-pub const NAME: &str = "nacre-agent";
-
-#[derive(Debug, thiserror::Error)]
-pub enum HttpError {
-    #[error(transparent)]
-    Io(#[from] io::Error),
-    #[error(transparent)]
-    Protocol(#[from] hyper::Error),
-    #[error(transparent)]
-    Request(#[from] http::Error),
-    #[error("the response exceeds {RESPONSE_BYTES_MAX} bytes")]
-    TooLarge,
-}
-
-pub async fn connect(endpoint: &Endpoint) -> io::Result<TcpStream> {
-    connect_tokio(&endpoint.host, endpoint.port.unwrap_or(80)).await
-}
-
-/// Sends a POST request if there is a form, otherwise a GET request.
+/// Sends a POST request if there is a form, otherwise a GET request. `timeout` applies to each
+/// phase, so that the thread ends; the caller limits the total time.
 pub async fn request(
-    endpoint: &Endpoint,
+    url: String,
     trust: Option<&Trust>,
-    form: Option<String>,
+    form: Option<[(&'static str, String); 2]>,
+    timeout: Duration,
     report: &Report,
-) -> Result<(StatusCode, Vec<u8>), HttpError> {
-    let mut request = Request::get(&endpoint.target)
-        .header(HOST, endpoint.authority())
-        .header(USER_AGENT, NAME)
-        .header(CONNECTION, "close");
-    if form.is_some() {
-        request = request.method(Method::POST);
-        request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-    }
-    let request = request.body(Full::from(form.unwrap_or_default()))?;
-    let stream = connect(endpoint).await?;
-    let result = match trust {
-        Some(trust) => {
-            let name = endpoint.host.clone().try_into().map_err(io::Error::other)?;
-            let connector = TlsConnector::from(trust.config());
-            exchange(connector.connect(name, stream).await?, request).await
-        }
-        None => exchange(stream, request).await,
+) -> Result<(StatusCode, Vec<u8>), RequestError> {
+    let client = single_use(trust, timeout, timeout);
+    let exchange = move || {
+        let response = match form {
+            Some(form) => client.post(url).header(USER_AGENT, NAME).send_form(form),
+            None => client.get(url).header(USER_AGENT, NAME).call(),
+        };
+        Ok(response.and_then(|it| Ok((it.status(), read_body(it, RESPONSE_BYTES_MAX as u64)?))))
     };
-    if matches!(result, Err(HttpError::TooLarge)) {
+    let result = atomic::unblock(exchange).await.map_err(RequestError::Io)?;
+    let result = result.map_err(|error| RequestError::new(error, timeout, timeout));
+    if matches!(result, Err(RequestError::BodyTooLarge(_))) {
         report.count_limit(Limit::ResponseBytes);
     }
     result
-}
-
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Vec<u8>), HttpError> {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let receive = async {
-        let (mut response, mut body) = (sender.send_request(request).await?, Vec::new());
-        while let Some(frame) = response.frame().await {
-            body.extend_from_slice(&frame?.into_data().unwrap_or_default());
-            if body.len() > RESPONSE_BYTES_MAX {
-                return Err(HttpError::TooLarge);
-            }
-        }
-        Ok((response.status(), body))
-    };
-    tokio::select! {
-        result = receive => result,
-        Err(error) = connection => Err(error.into()),
-    }
 }

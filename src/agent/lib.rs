@@ -37,3 +37,6 @@ pub use run::run;
 pub use settings::options::Options;
 
 const LOG: &str = "nacre::agent";
+
+/// The user agent of all requests.
+const NAME: &str = "nacre-agent";

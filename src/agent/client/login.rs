@@ -1,18 +1,18 @@
 //! Obtains an access token.
 
-use crate::http_client::{self, HttpError};
+use crate::http_client;
 use crate::report::Report;
-use crate::settings::connection::{Login, Server};
+use crate::settings::connection::{ConnectionSettings, Login, Server};
 use http::{HeaderValue, StatusCode};
+use nacre_transport::outbound::http::RequestError;
 use serde_json::Value;
-use url::form_urlencoded::Serializer;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LoginError {
     #[error("{0}")]
     Secret(String),
     #[error(transparent)]
-    Http(#[from] HttpError),
+    Http(#[from] RequestError),
     #[error("the server did not respond in time")]
     Timeout,
     #[error("HTTP status {0}; check the user, the password and the context path")]
@@ -25,21 +25,20 @@ pub enum LoginError {
 
 /// The value of the `authorization` header.
 pub async fn authorization(
-    login: &Login,
+    settings: &ConnectionSettings,
     server: &Server,
     report: &Report,
 ) -> Result<HeaderValue, LoginError> {
-    let token = match login {
+    let token = match &settings.login {
         Login::None => return Err(LoginError::NoCredentials),
         Login::Token(token) => token.read().map_err(LoginError::Secret)?,
         Login::Password { user, password } => {
             let password = password.read().map_err(LoginError::Secret)?;
-            let pairs = [("username", user), ("password", &password)];
-            let form = Serializer::new(String::new()).extend_pairs(pairs).finish();
-            let mut endpoint = server.endpoint.clone();
-            endpoint.target.push_str("/v3/auth/user/login");
+            let form = Some([("username", user.clone()), ("password", password)]);
+            let (url, trust) =
+                (server.endpoint.url() + "/v3/auth/user/login", server.trust.as_ref());
             let (status, body) =
-                http_client::request(&endpoint, server.trust.as_ref(), Some(form), report).await?;
+                http_client::request(url, trust, form, settings.timeout, report).await?;
             if !status.is_success() {
                 return Err(LoginError::Rejected(status));
             }

@@ -78,7 +78,7 @@ impl Lock {
     async fn call<R: Message + Default>(
         &self,
         connection: &Rc<Connection>,
-        path: &str,
+        path: &'static str,
         request: &impl Message,
         wait: Duration,
     ) -> Result<R, CallError> {

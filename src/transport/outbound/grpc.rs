@@ -1,15 +1,18 @@
-//! Unary gRPC calls with small messages. Callers set the deadlines and isolate panics.
+//! Unary and server-streaming gRPC calls. Callers set the deadlines and isolate panics.
 
 use crate::grpc::message::{PREFIX_BYTES, Prefix};
 use bytes::Bytes;
 use futures_lite::future::{self, BoxedLocal, FutureExt};
 use h2::RecvStream;
-use h2::client::{Builder, ResponseFuture, SendRequest};
-use http::header::{CONTENT_TYPE, TE, USER_AGENT};
+use h2::client::{Builder, SendRequest};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, TE, USER_AGENT};
+use http::response::Parts;
 use http::uri::{Authority, Scheme};
-use http::{HeaderMap, Request, Uri};
+use http::{HeaderMap, HeaderValue, Request, Uri};
 use percent_encoding::percent_decode;
+use std::cell::Cell;
 use std::io;
+use std::rc::Rc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Maximum size of a decoded header list: twice the default of gRPC implementations.
@@ -19,6 +22,10 @@ const HEADER_BYTES_MAX: u32 = 16 * 1024;
 /// up to 256 bytes, and all concurrent calls may complete in one burst.
 const FRAME_BUDGET_BYTES: usize = 32 * 1024;
 const FRAME_BUDGET_BYTES_PER_CALL: usize = 1024;
+
+/// The flow control window is one response, within these bounds. The minimum is HTTP/2's default.
+const WINDOW_BYTES_MIN: usize = 65_535;
+const WINDOW_BYTES_MAX: usize = 1 << 20;
 
 /// Why a call has no response message.
 #[derive(Debug, thiserror::Error)]
@@ -60,14 +67,14 @@ pub struct Options<'a> {
     pub is_tls: bool,
     pub authority: &'a str,
     pub user_agent: &'static str,
-    /// Maximum size of a response body. A larger one fails the call.
+    /// Maximum size of a unary response body or a streamed message. A larger one fails the call.
     pub response_bytes_max: usize,
     /// The most calls that the caller has in flight; sizes the limits of `h2`.
     pub concurrent_calls: usize,
 }
 
 /// Performs the I/O of a connection until it closes. Calls make progress only while it is polled.
-pub type Connection = BoxedLocal<()>;
+pub type Connection = BoxedLocal<Result<(), CallError>>;
 
 /// Starts calls on one connection.
 #[derive(Debug)]
@@ -77,6 +84,7 @@ pub struct Client {
     authority: Authority,
     user_agent: &'static str,
     response_bytes_max: usize,
+    received_bytes: Rc<Cell<u64>>,
 }
 
 impl Client {
@@ -88,17 +96,26 @@ impl Client {
         let Options { is_tls, authority, user_agent, response_bytes_max, concurrent_calls } =
             options;
         let authority = authority.parse::<Authority>().map_err(http::Error::from)?;
+        let window_bytes = response_bytes_max.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) as u32;
         let (sender, connection) = Builder::new()
             .enable_push(false)
+            .initial_window_size(window_bytes)
+            .initial_connection_window_size(window_bytes)
             .max_header_list_size(HEADER_BYTES_MAX)
             .max_concurrent_reset_streams(concurrent_calls)
             .data_frame_budget(FRAME_BUDGET_BYTES + concurrent_calls * FRAME_BUDGET_BYTES_PER_CALL)
             .handshake(stream)
             .await?;
         let scheme = if is_tls { Scheme::HTTPS } else { Scheme::HTTP };
-        // Ignore the connection's error: each in-flight call receives it too.
-        let connection = async { drop(connection.await) }.boxed_local();
-        Ok((Self { sender, scheme, authority, user_agent, response_bytes_max }, connection))
+        let received_bytes = Rc::default();
+        let client =
+            Self { sender, scheme, authority, user_agent, response_bytes_max, received_bytes };
+        Ok((client, async { Ok(connection.await?) }.boxed_local()))
+    }
+
+    /// The bytes of response bodies that all calls have received.
+    pub fn received_bytes(&self) -> u64 {
+        self.received_bytes.get()
     }
 
     /// Queues a request and returns the future of its response message. Dropping the future
@@ -111,16 +128,38 @@ impl Client {
         path: &'static str,
         message: &[u8],
     ) -> Result<impl Future<Output = Result<Bytes, CallError>> + use<>, CallError> {
+        let responses = self.open(path, message, None)?;
+        Ok(async { responses.await?.single().await })
+    }
+
+    /// Like [`Client::call`], but the future completes when the response headers have arrived.
+    pub fn open(
+        &self,
+        path: &'static str,
+        message: &[u8],
+        authorization: Option<HeaderValue>,
+    ) -> Result<impl Future<Output = Result<Responses, CallError>> + use<>, CallError> {
         let uri = Uri::builder().scheme(self.scheme.clone()).authority(self.authority.clone());
-        let request = Request::post(uri.path_and_query(path).build()?)
+        let mut request = Request::post(uri.path_and_query(path).build()?)
             .header(TE, "trailers")
             .header(CONTENT_TYPE, "application/grpc")
             .header(USER_AGENT, self.user_agent)
             .body(())?;
+        request.headers_mut().extend(authorization.map(|value| (AUTHORIZATION, value)));
         // A new handle may queue its stream even if the peer's stream limit is reached.
         let (response, mut body) = self.sender.clone().send_request(request, false)?;
         body.send_data([&Prefix::write(message.len())[..], message].concat().into(), true)?;
-        Ok(receive(response, self.response_bytes_max))
+        let (bytes_max, received_bytes) = (self.response_bytes_max, self.received_bytes.clone());
+        Ok(async move {
+            let (head, stream) = response.await?.into_parts();
+            Ok(Responses {
+                head,
+                stream: Some(stream),
+                buffer: Vec::new(),
+                bytes_max,
+                received_bytes,
+            })
+        })
     }
 }
 
@@ -133,34 +172,101 @@ pub async fn call_once(
 ) -> Result<Bytes, CallError> {
     let (client, connection) = Client::handshake(stream, options).await?;
     let drive = async {
-        connection.await;
+        // The call receives the connection's error too.
+        let _ = connection.await;
         future::pending().await
     };
     future::or(client.call(path, message)?, drive).await
 }
 
-async fn receive(response: ResponseFuture, bytes_max: usize) -> Result<Bytes, CallError> {
-    let (head, stream) = response.await?.into_parts();
-    let mut guard = LeakOnPanic(None);
-    let stream = guard.0.insert(stream);
-    let mut body = Vec::new();
-    while let Some(chunk) = stream.data().await {
-        let chunk = chunk?;
-        if body.len() + chunk.len() > bytes_max {
-            return Err(CallError::TooLarge(bytes_max));
+/// The response messages of a call. Dropping this cancels the call.
+#[derive(Debug)]
+pub struct Responses {
+    head: Parts,
+    /// `None` after the end of the body.
+    stream: Option<RecvStream>,
+    buffer: Vec<u8>,
+    bytes_max: usize,
+    received_bytes: Rc<Cell<u64>>,
+}
+
+impl Responses {
+    /// The only message of a unary call.
+    pub async fn single(mut self) -> Result<Bytes, CallError> {
+        while self.receive().await? {
+            if self.buffer.len() > self.bytes_max {
+                return Err(CallError::TooLarge(self.bytes_max));
+            }
         }
-        stream.flow_control().release_capacity(chunk.len())?;
-        body.extend_from_slice(&chunk);
+        let message = self.take_message().ok().flatten();
+        message.filter(|_| self.buffer.is_empty()).ok_or(CallError::InvalidMessage)
     }
-    let trailers = stream.trailers().await?;
-    // A response without a message may carry its status in the headers.
-    let status = trailers.as_ref().and_then(status).or_else(|| status(&head.headers));
-    match (head.status.as_u16(), status) {
-        (200, Some((0, _))) => unframe(body).ok_or(CallError::InvalidMessage),
-        (200, Some((code, message))) => Err(CallError::Status { code, message }),
-        (200, None) => Err(CallError::NoStatus),
-        (http_status, status) => {
-            Err(CallError::HttpStatus { http_status, has_grpc_status: status.is_some() })
+
+    /// The next message of a stream, or `None` if the call has ended with the status OK. No data is
+    /// lost if the future is dropped.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
+        loop {
+            // The body of an HTTP error contains no messages.
+            if self.head.status != 200 {
+                return self.outcome(None).map(|()| None);
+            }
+            if let Some(message) = self.take_message()? {
+                return Ok(Some(message));
+            }
+            if !self.receive().await? {
+                return self.buffer.is_empty().then_some(None).ok_or(CallError::InvalidMessage);
+            }
+        }
+    }
+
+    fn take_message(&mut self) -> Result<Option<Bytes>, CallError> {
+        let Some((prefix, rest)) = self.buffer.split_first_chunk() else { return Ok(None) };
+        let prefix = Prefix::parse(prefix).ok().filter(|prefix| !prefix.compressed);
+        let length = prefix.ok_or(CallError::InvalidMessage)?.bytes;
+        if length > self.bytes_max {
+            return Err(CallError::TooLarge(self.bytes_max));
+        }
+        // The message takes the buffer, so that an idle stream does not keep its capacity.
+        let Some(rest) = rest.get(length..).map(<[u8]>::to_vec) else { return Ok(None) };
+        let buffer = Bytes::from(std::mem::replace(&mut self.buffer, rest));
+        Ok(Some(buffer.slice(PREFIX_BYTES..PREFIX_BYTES + length)))
+    }
+
+    /// Appends a chunk to the buffer. Returns false if the call has ended with the status OK.
+    async fn receive(&mut self) -> Result<bool, CallError> {
+        let Some(stream) = &mut self.stream else { return Ok(false) };
+        let Some(chunk) = stream.data().await.transpose()? else {
+            let trailers = stream.trailers().await?;
+            self.outcome(trailers.as_ref())?;
+            self.stream = None;
+            return Ok(false);
+        };
+        stream.flow_control().release_capacity(chunk.len())?;
+        self.received_bytes.update(|bytes| bytes + chunk.len() as u64);
+        self.buffer.extend_from_slice(&chunk);
+        Ok(true)
+    }
+
+    fn outcome(&self, trailers: Option<&HeaderMap>) -> Result<(), CallError> {
+        // A response without a message may carry its status in the headers.
+        let status = trailers.and_then(status).or_else(|| status(&self.head.headers));
+        match (self.head.status.as_u16(), status) {
+            (200, Some((0, _))) => Ok(()),
+            (200, Some((code, message))) => Err(CallError::Status { code, message }),
+            (200, None) => Err(CallError::NoStatus),
+            (http_status, status) => {
+                Err(CallError::HttpStatus { http_status, has_grpc_status: status.is_some() })
+            }
+        }
+    }
+}
+
+impl Drop for Responses {
+    /// Leaks the stream during a panic. Its destructor would panic again on `h2`'s poisoned lock,
+    /// which aborts the process. The socket is not leaked.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            std::mem::forget(self.stream.take());
         }
     }
 }
@@ -169,25 +275,6 @@ fn status(fields: &HeaderMap) -> Option<(u8, String)> {
     let code = fields.get("grpc-status")?.to_str().ok()?.parse().ok()?;
     let message = fields.get("grpc-message").map_or(&[][..], |value| value.as_bytes());
     Some((code, percent_decode(message).decode_utf8_lossy().into_owned()))
-}
-
-fn unframe(body: Vec<u8>) -> Option<Bytes> {
-    let (prefix, message) = body.split_first_chunk()?;
-    let prefix = Prefix::parse(prefix).ok()?;
-    let is_complete = !prefix.compressed && prefix.bytes == message.len();
-    is_complete.then(|| Bytes::from(body).slice(PREFIX_BYTES..))
-}
-
-/// Leaks a [`RecvStream`] during a panic. Its destructor would panic again on `h2`'s poisoned lock,
-/// which aborts the process. The socket is not leaked.
-struct LeakOnPanic(Option<RecvStream>);
-
-impl Drop for LeakOnPanic {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            std::mem::forget(self.0.take());
-        }
-    }
 }
 
 #[cfg(test)]

@@ -68,6 +68,23 @@ fn concurrent_calls_get_their_own_responses() {
 }
 
 #[test]
+fn a_stream_yields_its_messages_and_then_ends() {
+    let test = async {
+        let [ours, theirs] = pair();
+        let _server = spawn(echo(theirs, 2));
+        let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
+        let _connection = spawn(connection);
+        let open = async |message| client.open("/s/m", message, None).unwrap().await.unwrap();
+        let mut responses = open(&[7; 1_000][..]).await;
+        assert_eq!(responses.next().await.unwrap().unwrap(), [7; 1_000][..]);
+        assert_eq!((responses.next().await.unwrap(), client.received_bytes()), (None, 1_005));
+        let oversized = open(&[7; 1_001][..]).await.next().await;
+        assert!(matches!(oversized, Err(CallError::TooLarge(_))), "{oversized:?}");
+    };
+    run(test).unwrap();
+}
+
+#[test]
 fn tls_verifies_the_host_and_negotiates_h2() {
     let [ca, server, _] = tls::create(&["peer".into()], Duration::from_millis(wall_ms())).unwrap();
     let chain = tls::certificates(server.certificate.as_bytes()).unwrap();
