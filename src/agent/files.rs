@@ -3,6 +3,7 @@
 pub mod reload;
 pub mod render;
 mod staging;
+mod strict;
 pub mod template;
 mod writer;
 

@@ -15,6 +15,14 @@ fn filters_and_statements_are_rendered() {
         ("{{ (configs.j | from_json).a | tojson }}", r#"[1, {"b": null}]"#),
         ("{% for it in db.hosts %}{{ it }}{% break %}{% endfor %}", "a"),
         ("{% from 'macros' import twice %}{{ twice(1) }}", "11"),
+        ("{{ true }} {{ none }} {{ [false, {'a': none}] }}", "true null [false, {'a': null}]"),
+        ("{{ [true, none] | join(',') }} {{ true | string }}", "true,null true"),
+        ("{{ '%s' | format(true) }} {{ 'x' | replace('x', false) }}", "true false"),
+        ("{{ {'a': true, 'b': none} | urlencode }} {{ [true] | tojson }}", "a=true [true]"),
+        ("{{ 'a' | indent(1, true) }}{{ 1 if false }} {{ db.nope | default(2) | tojson }}", " a 2"),
+        ("{{ [db, {}] | map(attribute='port') | select('defined') | sum }}", "5432"),
+        ("{{ [db, {}] | sort(attribute='port') | length }}", "2"),
+        ("{{ [db] | join(',', attribute='port') }}", "5432"),
     ];
     home.write("t", lines.map(|it| it.0).join("\n"));
     let mut agent = home.start("--config y --config j --template t=out --dry-run");
@@ -30,6 +38,15 @@ fn template_error_reports_its_cause_without_config_content() {
     home.write("inner", "\n{{ missing }}");
     for (template, message) in [
         ("{{ services['shop'] }}", "shop"),
+        ("{{ configs.nope | tojson }}", "`configs.nope` is undefined"),
+        ("{{ {'a': [configs.nope]} | tojson }}", "undefined"),
+        ("{{ {'a': configs.nope} | urlencode }}", "undefined"),
+        ("{{ configs.nope | from_yaml }}", "`configs.nope` is undefined"),
+        ("{{ [configs.nope] }}", "undefined"),
+        ("{{ [configs] | map(attribute='nope') | join }}", "undefined"),
+        ("{{ [configs] | sum(attribute='nope') }}", "undefined"),
+        ("{{ [1] | chain(configs.nope) | list }}", "undefined"),
+        ("{% set it = namespace() %}{% set it.it = it %}{{ it }}", "invalid operation"),
         ("{{ configs.a | toyaml }}", "t:1: unknown filter: filter toyaml is unknown"),
         ("{{ configs.a is odd_one }}", "odd_one"),
         ("{{ configs.a.strip() }}", "strip"),

@@ -1,5 +1,6 @@
 //! Templates over configs and instance lists.
 
+use super::strict;
 use crate::limits::{TEMPLATE_BYTES_MAX, TEMPLATE_FUEL};
 use crate::settings::input;
 use crate::store::Instance;
@@ -10,6 +11,7 @@ use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Va
 use nacre_proto::properties;
 use nacre_transport::outbound::authority;
 use serde::Serialize;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::io::{self, Write};
@@ -72,6 +74,7 @@ impl Template {
         environment.add_filter("from_yaml", from_yaml);
         // Lets an error name the undefined expression.
         environment.set_debug(true);
+        strict::install(&mut environment);
         let directory = Path::new(&name).with_file_name("");
         environment.set_loader(move |name| load(&directory, name));
         let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
@@ -95,21 +98,21 @@ impl Template {
     }
 }
 
-fn from_json(text: &str) -> Result<Value, Error> {
+fn from_json(text: Cow<'_, str>) -> Result<Value, Error> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
         InputError(format!("from_json: invalid syntax at line {}", error.line())).into()
     })
 }
 
-fn from_properties(text: &str) -> Result<Value, Error> {
-    let entries = properties::parse_map(text);
+fn from_properties(text: Cow<'_, str>) -> Result<Value, Error> {
+    let entries = properties::parse_map(&text);
     entries
         .map(Value::from_pairs)
         .map_err(|error| InputError(format!("from_properties: {error}")).into())
 }
 
-fn from_yaml(text: &str) -> Result<Value, Error> {
-    yaml::parse(text).map_err(|error| InputError(format!("from_yaml: {error}")).into())
+fn from_yaml(text: Cow<'_, str>) -> Result<Value, Error> {
+    yaml::parse(&text).map_err(|error| InputError(format!("from_yaml: {error}")).into())
 }
 
 /// Reads an included or imported template, once.
