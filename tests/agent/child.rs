@@ -126,7 +126,7 @@ fn env_config_is_parsed_according_to_its_format() {
             "{\n\t\"a\": {\"b\":[1e3, \"\\ud83d\\ude00\"]}}",
             "A_B_0=1e3 A_B_1=\u{1f600}",
         ),
-        ("d", "text", "a: [1]\nb.c: 2", "A=[1] B_C=2"),
+        ("d", "text", "a: [1]\nb.c: 2\nb_c: 2", "A=[1] B_C=2"),
     ] {
         let mut agent = publish_as(data_id, kind, content);
         agent.assert_exit(0);
@@ -143,6 +143,8 @@ fn env_config_is_parsed_according_to_its_format() {
         ("h", "yaml", "- secret", "expected keys with values"),
         ("i", "yaml", &deep, "too deeply nested"),
         ("j", "yaml", &format!("a: {}", "x".repeat(128 << 10)), "exceed 128 KiB"),
+        ("k", "properties", "a.b=secret\na-b=2", "become the variable APP_A_B"),
+        ("l", "yaml", "a: {b: secret}\nA_B: 2", "become the variable APP_A_B"),
     ] {
         let agent = publish_as(data_id, kind, content);
         agent.wait_problem(problem);

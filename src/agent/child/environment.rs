@@ -29,6 +29,8 @@ pub enum EnvironmentError {
     TooLarge,
     #[error("a key is empty, or a value contains a NUL character")]
     InvalidVariable,
+    #[error("several keys with different values become the variable {0}; rename or remove one")]
+    Conflict(String),
 }
 
 /// Converts a config to variables. `prefix` keeps the config's authors from setting `PATH` or
@@ -107,8 +109,10 @@ impl Builder<'_> {
         if name.is_empty() || value.contains('\0') {
             return Err(EnvironmentError::InvalidVariable);
         }
-        self.variables.insert(name, value.to_owned());
-        Ok(())
+        match self.variables.insert(name.clone(), value.to_owned()) {
+            Some(other) if other != value => Err(EnvironmentError::Conflict(name)),
+            _ => Ok(()),
+        }
     }
 
     fn flatten(
