@@ -1,6 +1,6 @@
 //! Tests of the agent against a node without a quorum and a server that has lost its data.
 
-use crate::agent::support::{hosts, instance, publish, start, wait_listed};
+use crate::agent::support::{hosts, instance, instance_of, publish, start, wait_listed};
 use nacre_testkit::agent::Home;
 use nacre_testkit::http::send;
 use nacre_testkit::nodes::Nodes;
@@ -47,6 +47,28 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
         home.wait_for(name, content);
     }
     agent.wait_status("/problems", json!([]));
+}
+
+#[test]
+fn a_lost_service_does_not_block_the_updates_of_its_group() {
+    let (mut server, home) = start();
+    instance_of(&server, "lost", "POST", "127.0.0.1", 1);
+    instance(&server, "POST", "127.0.0.1", 2);
+    wait_listed(&server, &[2]);
+    home.write("t", PORTS);
+    let line = "--cache cache --watch * --template t=ports";
+    home.start(&format!("{line} --once")).assert_exit(0);
+    assert_eq!(home.read("ports"), "12");
+    server.kill();
+    let mut empty = Server::spawn_on(server.http_port(), &[]);
+    empty.wait();
+    instance(&empty, "POST", "127.0.0.1", 3);
+    let agent = home.start(line);
+    home.wait_for("ports", "13");
+    // The agent logs the loss when the server stops withholding the empty list.
+    let log = agent.log();
+    let before_update = log.split("file written").next().unwrap();
+    assert!(!before_update.contains("may have lost its data"), "{log}");
 }
 
 #[test]

@@ -44,9 +44,11 @@ pub(super) async fn maintain(watch: Watch) {
         group.add(instances[0].service.clone(), Some(entry));
     }
     let poll = async |connection: &Connection| -> Result<(), CallError> {
+        group.set_names(service::list(watch, connection, 1).await?);
         loop {
-            group.set_names(service::list(watch, connection, 1).await?);
             sleep(LIST_INTERVAL).await;
+            group.set_names(service::list(watch, connection, 1).await?);
+            group.retain_cached();
         }
     };
     let merge = async {
@@ -89,6 +91,16 @@ impl Group {
         self.watch.mark_live();
         if !self.is_complete.replace(true) {
             self.publish();
+        }
+    }
+
+    /// Confirms the cached lists that a responsive server has not replaced. A newly started server
+    /// withholds empty lists, and one such service must not delay the updates of the others.
+    fn retain_cached(&self) {
+        for Member { slot, .. } in self.members.borrow().values() {
+            if let (Some(Source::Cache), Some(list)) = (store::source(slot), store::get(slot)) {
+                self.watch.context.store.update(slot, list.to_vec(), Source::Confirmed);
+            }
         }
     }
 
