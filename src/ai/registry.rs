@@ -131,7 +131,10 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     let (mut records, mut names) = (records(cx, name_matches).await?, HashSet::new());
     // Keep only the first server of each name, because the other routes look up by name and find
     // that one.
-    records.retain(|record| api == Api::Nacos || names.insert(schema::qualified(&record.name)));
+    records.retain(|record| match api {
+        Api::Nacos => names.insert(record.name.clone()),
+        Api::Official => names.insert(schema::qualified(&record.name)),
+    });
     let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
     let matched: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
     let (mut servers, mut offset) = (Vec::new(), position(cx.param("cursor"), &matched)?);

@@ -18,6 +18,8 @@ fn pagination_lists_every_public_server_once() {
         create(MCP, "public", name);
     }
     create(MCP, "paged", "e");
+    create(MCP, "paged-too", "a");
+    create(MCP, "paged-too", "e");
     create(&format!("{MCP}/draft"), "public", "draft");
     admin
         .put(&format!("{MCP}/scope"), &[("mcpName", "paged/private"), ("scope", "PRIVATE")])
