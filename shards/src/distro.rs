@@ -24,7 +24,7 @@ mod returns;
 
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest};
-use crate::distro::retention::Conditions;
+use crate::distro::retention::{Conditions, Visibility};
 pub use crate::key::Peer;
 use crate::key::mix;
 use bytes::Bytes;
@@ -198,6 +198,14 @@ pub struct Reachability {
     pub awaits_clients: bool,
     /// This node must not propose to delete the settings of absent instances and services.
     pub blocks_cleanup: bool,
+}
+
+impl Reachability {
+    /// Returns true if the heartbeats of this node's HTTP clients go to other nodes, whose
+    /// instances may not arrive here. A missed heartbeat then does not show that a client is dead.
+    pub fn misses_heartbeats(&self) -> bool {
+        self.is_excluded || self.conditions.visibility == Visibility::Isolated
+    }
 }
 
 /// The nodes to which an HTTP client has sent its requests, in 16 bits.

@@ -175,8 +175,12 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     assert_eq!(status.code, Some(1));
     let alert = status.json["alerts"]["links-down"].as_str().unwrap();
     assert!(alert.ends_with(&format!("members: {}", bed[0].address())), "{alert}");
-    // The node may be unready by now, and then rejects the queries of SDKs.
-    assert_eq!(bed[1].endpoint().instances(&service(0).name), Ok(1));
+    // The node may be unready by now, and then lists instances only for operators.
+    for name in (0..SERVICES).map(|number| service(number).name) {
+        let path = format!("/nacos/v3/admin/ns/instance/list?serviceName={name}");
+        let (_, list) = bed[1].endpoint().get(&path).expect("a list");
+        assert!(list.contains("\"10.0.0.1\""), "{name}: {list}");
+    }
 
     register_all(&provider, "10.0.0.2");
     bed.network.heal();

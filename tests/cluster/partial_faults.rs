@@ -62,10 +62,15 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
         [first, second].iter().all(|follower| !bed[*follower].endpoint().is_ready())
     });
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
-    let list = send(&bed, first, "GET", "/nacos/v1/ns/instance/list", &disable[..1]);
-    assert_eq!(list.status, 503);
-    for path in ["/v1/catalog/services", "/v1/health/service/orders"] {
-        assert_eq!(send(&bed, first, "GET", path, &[]).status, 503, "{path}");
+    for path in [
+        "/nacos/v1/ns/instance/list?serviceName=orders",
+        "/nacos/v3/client/ns/instance/list?serviceName=orders",
+        "/nacos/v2/ns/instance?serviceName=orders&ip=192.0.2.1&port=80",
+        "/nacos/v2/ns/service/list",
+        "/v1/catalog/services",
+        "/v1/health/service/orders",
+    ] {
+        assert_eq!(bed[first].endpoint().get(path).map(|(status, _)| status), Ok(503), "{path}");
     }
     let [querier, newcomer] = [first; 2].map(|node| connect(&bed, node));
     assert!(querier.query(&ServiceName::public("orders"), "", false).is_err());

@@ -6,7 +6,6 @@
 mod registrations;
 
 use crate::distro::registration::Registration;
-use crate::distro::retention::Visibility;
 use crate::distro::{Reachability, Route};
 use crate::key::{ClientKey, ServiceKey};
 use crate::limits::MEMBER_TIMEOUT_MS;
@@ -208,13 +207,16 @@ impl Heartbeats {
         checks_enabled: bool,
     ) -> bool {
         let run_time_ms = cx.run_time_ms();
+        if checks_enabled
+            && cx.env.reachability.misses_heartbeats()
+            && let Some(overdue) = self.table.overdue(at, tick, run_time_ms)
+            && self.disown(cx, retention, at, overdue)
+        {
+            return true;
+        }
         if !checks_enabled || self.is_expiry_suspended(cx, at, run_time_ms) {
-            let is_isolated = cx.env.reachability.conditions.visibility == Visibility::Isolated;
-            let overdue =
-                self.table.overdue(at, tick, run_time_ms).filter(|_| checks_enabled && is_isolated);
-            let changed = overdue.is_some_and(|overdue| self.disown(cx, retention, at, overdue));
             self.table.postpone(at, tick, run_time_ms, cx.wheel);
-            return changed;
+            return false;
         }
         let Some(missed) = self.table.due(at, tick, run_time_ms, cx.wheel) else { return false };
         self.on_missed(cx, missed);

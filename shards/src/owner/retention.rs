@@ -149,13 +149,12 @@ impl Retention {
         }
     }
 
-    /// On an isolated node, replaces an HTTP client that has missed its heartbeats by a copy that
-    /// only this node lists. When the partition heals, the client is dead or belongs to another
-    /// node, and replicating it would override either fact. Returns whether it was replaced.
+    /// Replaces an HTTP client whose heartbeats may go to other nodes by a copy that only this node
+    /// lists. The client is dead or belongs to another node, and replicating it would override
+    /// either fact. Returns whether it was replaced.
     pub(super) fn disown(
         &mut self,
         cx: &mut Context<'_>,
-
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
         let Some(service) = cx.services.peek(id) else { return false };

@@ -82,6 +82,7 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
+    api.info.readiness.check_lists()?;
     let (name, address) = (input.name()?, input.address()?);
     let (service, host) = match api.call_shard(Call::Detail { name, address }).await? {
         CallResult::Instance { service, host } => (service, host),
@@ -96,14 +97,8 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, out.into()))
 }
 
-/// Rejects SDKs with 503 while the instance lists are incomplete, so that they try the next server.
-/// Other callers may want to inspect this particular node.
-fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
-    if is_sdk(input.agent) { api.info.readiness.check_lists() } else { Ok(()) }
-}
-
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
-    check_complete(api, input)?;
+    api.info.readiness.check_lists()?;
     let clusters = match input.version {
         Version::V1 => input.text("clusters"),
         Version::V2 | Version::V3 => input.text("clusterName"),
@@ -136,7 +131,7 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
 
 /// v3 client: the hosts only, of the default cluster unless another is given.
 pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
-    check_complete(api, input)?;
+    api.info.readiness.check_lists()?;
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let call =

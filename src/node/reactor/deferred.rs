@@ -110,7 +110,8 @@ impl DeferredCalls {
     /// The reply is delayed, so that the SDK first follows its redirect and then retries on the
     /// other node.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
-        let reads_list = matches!(kind, Kind::ServiceQuery | Kind::SubscribeService);
+        let reads_list =
+            matches!(kind, Kind::ServiceQuery | Kind::SubscribeService | Kind::ServiceList);
         let barrier = self.0.read_barrier.as_ref().filter(|_| reads_list)?;
         let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
         Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })

@@ -301,22 +301,26 @@ fn idle_http_clients_of_departed_node_expire_unless_direct() {
 }
 
 #[test]
-fn isolated_node_lists_idle_http_client_without_replicating_it() {
-    let (mut isolated, mut quorum) = (node(), node());
-    let conditions = Conditions { visibility: Visibility::Isolated, retention_ms: 0 };
-    let reachability = Reachability { conditions, ..Reachability::default() };
-    execute(&mut isolated, Request::Reachability(reachability));
-    register_over_http(&mut isolated, 80, Route::ROAMING);
-    for ms in (1_000..60_000).step_by(1_000) {
-        isolated.handle_timers(now(ms));
-        isolated.retention.expire_retained(&mut context!(isolated, now(ms)));
+fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
+    for (visibility, is_excluded) in [(Visibility::Isolated, false), (Visibility::Incomplete, true)]
+    {
+        let (mut local, mut quorum) = (node(), node());
+        let conditions = Conditions { visibility, retention_ms: 180_000 };
+        let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
+        execute(&mut local, Request::Reachability(reachability));
+        register_over_http(&mut local, 80, Route::ROAMING);
+        for ms in (1_000..60_000).step_by(1_000) {
+            local.handle_timers(now(ms));
+            local.retention.expire_retained(&mut context!(local, now(ms)));
+        }
+        assert_eq!(ports(&local, 1), [80]);
+        assert_eq!(local.heartbeats.timeouts(), (0, 0), "the instance stays healthy");
+        apply(&mut quorum, changes(&mut local));
+        assert_eq!(ports(&quorum, 1), [0; 0]);
+        execute(&mut local, Request::Reachability(Reachability::default()));
+        local.retention.expire_retained(&mut context!(local, now(63_000)));
+        assert_eq!(ports(&local, 1), [0; 0]);
     }
-    assert_eq!(ports(&isolated, 1), [80]);
-    apply(&mut quorum, changes(&mut isolated));
-    assert_eq!(ports(&quorum, 1), [0; 0]);
-    execute(&mut isolated, Request::Reachability(Reachability::default()));
-    isolated.retention.expire_retained(&mut context!(isolated, now(63_000)));
-    assert_eq!(ports(&isolated, 1), [0; 0]);
 }
 
 #[test]
