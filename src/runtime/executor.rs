@@ -66,6 +66,8 @@ struct LocalExecutor {
     rounds: Cell<u32>,
     /// The deadline of this round's time slice; `None` until sliced work has run in this round.
     slice_end: Cell<Option<Instant>>,
+    /// The number of completed rounds.
+    round: Cell<u64>,
 }
 
 thread_local! {
@@ -119,6 +121,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         cpus,
         rounds: Cell::new(0),
         slice_end: Cell::new(None),
+        round: Cell::new(0),
     });
     let previous = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
     assert!(previous.is_none(), "one executor a thread");
@@ -134,6 +137,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         }
         local.0.tasks.run_ready();
         local.0.slice_end.set(None);
+        local.0.round.set(local.0.round.get() + 1);
         local.0.park();
     }
 }

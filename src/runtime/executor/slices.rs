@@ -13,7 +13,11 @@ const ITEMS_PER_STEP: usize = 64;
 /// data. Every task completes at least one step per round.
 pub async fn cooperate() {
     if has_slice_ended() {
-        yield_now().await;
+        // One yield is not enough: hyper polls a pending body up to 16 times in one round.
+        let round = current().round.get();
+        while current().round.get() == round {
+            yield_now().await;
+        }
         has_slice_ended();
     }
 }
@@ -42,6 +46,20 @@ mod tests {
     use super::*;
     use std::cell::Cell;
     use std::rc::Rc;
+
+    #[test]
+    fn polling_again_in_the_same_round_does_not_extend_the_slice() {
+        let work = async {
+            cooperate().await;
+            std::thread::sleep(SLICE);
+            let mut next = std::pin::pin!(cooperate());
+            for _ in 0..3 {
+                assert_eq!(futures_lite::future::poll_once(&mut next).await, None);
+            }
+            next.await;
+        };
+        run(work).unwrap();
+    }
 
     #[test]
     fn other_tasks_run_during_long_work() {
