@@ -17,6 +17,23 @@ pub struct ConfigPublishRequest<'a> {
     pub cas_md5: Option<Text<'a>>,
     /// `tag`, `betaIps`, `type`, `appName`, … (`config.md` 3.1); null values are left out.
     pub addition: Pairs<'a>,
+    /// The MD5 of `content`, if the server has already computed it. It is not read from the wire.
+    pub content_md5: Option<[u8; 16]>,
+}
+
+impl ConfigPublishRequest<'_> {
+    pub fn into_owned(self) -> ConfigPublishRequest<'static> {
+        let owned = |text: Option<Text<'_>>| text.map(|text| Text::from(text.0.into_owned()));
+        ConfigPublishRequest {
+            data_id: owned(self.data_id),
+            group: owned(self.group),
+            tenant: owned(self.tenant),
+            content: owned(self.content),
+            cas_md5: owned(self.cas_md5),
+            addition: self.addition.into_owned(),
+            content_md5: self.content_md5,
+        }
+    }
 }
 
 form!(ConfigPublishRequest {

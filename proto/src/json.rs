@@ -26,12 +26,17 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
 
 /// The number of bytes that [`write_escaped`] appends.
 pub fn escaped_len(text: &str) -> usize {
-    let extra = |byte: u8| match byte {
-        b'"' | b'\\' | 0x08 | b'\t' | b'\n' | 0x0c | b'\r' => 1,
-        0..0x20 => 5,
-        _ => 0,
+    // The sum has no branches and fits into a byte, so that the compiler vectorizes it.
+    const CHUNK_BYTES: usize = 32;
+    let extra = |&byte: &u8| {
+        let is_control = byte < 0x20;
+        let has_letter = (byte.wrapping_sub(0x08) < 6) & (byte != 0x0b);
+        u8::from(is_control | (byte == b'"') | (byte == b'\\'))
+            + 4 * u8::from(is_control & !has_letter)
     };
-    text.len() + text.bytes().map(extra).sum::<usize>()
+    let sum = |chunk: &[u8]| usize::from(chunk.iter().map(extra).sum::<u8>());
+    let (chunks, rest) = text.as_bytes().as_chunks::<CHUNK_BYTES>();
+    text.len() + chunks.iter().map(|chunk| sum(chunk)).sum::<usize>() + sum(rest)
 }
 
 /// Reverses [`write_escaped`]; borrows when there are no escapes. For other input the result is
@@ -57,7 +62,7 @@ pub fn unescape(escaped: &str) -> Cow<'_, str> {
         };
         out.push(text);
         let plain = code.get(used..).unwrap_or_default();
-        let next = plain.find('\\').unwrap_or(plain.len());
+        let next = find_escape(plain.as_bytes(), 0);
         out.push_str(&plain[..next]);
         rest = &plain[next..];
     }
@@ -202,6 +207,15 @@ mod tests {
         let mut out = vec![];
         write(&mut out);
         String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn escaped_length_is_exact_for_every_character() {
+        for char in '\0'..='\u{ff}' {
+            let text = char.to_string().repeat(70);
+            let escaped = written(|out| write_escaped(out, &text));
+            assert_eq!((escaped_len(&text), &*unescape(&escaped)), (escaped.len(), &*text));
+        }
     }
 
     #[test]

@@ -294,6 +294,7 @@ impl Store {
         let mut request = publish_request(namespace, file, file.content.clone());
         let md5 = if let Precondition::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
         request.cas_md5 = Some(md5.to_owned().into());
+        nacre_node::hooks::hash_content(&mut request).await;
         let call =
             ConfigCall::RegistryPublish { request: Box::new(request), source: self.writer() };
         self.commit(Call::Config(call)).await?;

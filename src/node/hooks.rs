@@ -8,6 +8,7 @@ pub mod format;
 mod publish;
 pub mod webhook;
 
+pub use publish::hash_content;
 use std::path::PathBuf;
 
 /// The plugin settings. Read once at startup, and identical on every core.

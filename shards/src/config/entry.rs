@@ -83,15 +83,14 @@ const AFTER_CONTENT_BYTES: usize = 160;
 impl Variant {
     /// Escapes the content. `rule` is given for gray variants only.
     pub fn new(draft: &VariantDraft<'_>, rule: Option<Rule<'_>>) -> Self {
-        let mut escaped = Vec::with_capacity(draft.content.len());
+        let mut escaped = Vec::with_capacity(json::escaped_len(draft.content));
         json::write_escaped(&mut escaped, draft.content);
         let gray_fields = |rule: Rule<'_>| {
             let tag = (rule.kind == RuleKind::Tag).then(|| url_encode(rule.expression));
             Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag })
         };
         Self {
-            // Shrink to fit: spare capacity would stay allocated as long as the config exists.
-            escaped: Bytes::from(escaped.into_boxed_slice()),
+            escaped: escaped.into(),
             md5: draft.md5,
             id: draft.id,
             created_ms: draft.created_ms,

@@ -9,6 +9,20 @@ pub struct Md5(pub [u8; 16]);
 /// An [`Md5`] as text.
 pub type Hex = [u8; 32];
 
+/// Computes an [`Md5`] in steps.
+#[derive(Debug, Default)]
+pub struct Md5Hasher(Hasher);
+
+impl Md5Hasher {
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    pub fn finish(self) -> Md5 {
+        Md5(self.0.finalize().into())
+    }
+}
+
 impl Md5 {
     /// Hashes the content; takes about 2 µs per KiB.
     pub fn digest(content: &str) -> Self {

@@ -237,8 +237,7 @@ pub fn request(op: &Op) -> Option<Request<'static>> {
             group: text("g"),
             tenant,
             content: text(content),
-            cas_md5: None,
-            addition: Pairs::default(),
+            ..Default::default()
         }),
         Op::ConfigRemove(data_id) => Request::ConfigRemove(wire::ConfigRemoveRequest {
             data_id: text(data_id),

@@ -219,7 +219,7 @@ fn publish_as(
         name,
         gray,
         cas_md5: request.cas_md5.as_deref().filter(|md5| !is_blank(md5)).unwrap_or(""),
-        md5: Md5::digest(content),
+        md5: request.content_md5.map_or_else(|| Md5::digest(content), Md5),
         details: Details {
             config_type: config_type(member("type").or(named.map(|_| current.config_type))),
             encrypted_data_key: text("encryptedDataKey"),
@@ -467,7 +467,7 @@ fn check_members<'a>(
     member: impl Fn(&'static str) -> Option<&'a str>,
 ) -> Result<(), ValidationError> {
     if let Some(tags) = member("config_tags") {
-        if tags.split(',').count() > TAGS_MAX {
+        if tags.split(',').nth(TAGS_MAX).is_some() {
             return Err(exception(format!("too much config_tags, over {TAGS_MAX}")));
         }
         if tags.split(',').any(|tag| is_longer(tag, ONE_TAG_UNITS_MAX)) {

@@ -111,13 +111,19 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         content: Some(request.content.into()),
         cas_md5: Some(request.if_md5).filter(|md5| !md5.is_empty()).map(Into::into),
         addition: Pairs(config_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
+        content_md5: None,
     };
     let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
     tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
-    let md5 = Md5::digest(publish.content.as_deref().unwrap_or_default()).to_hex();
+    let md5 = content_md5(&publish);
     let call = message::config::Call::Publish { request: Box::new(publish), source: by };
     commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(PublishConfigResponse { md5 }.encode_to_vec())
+}
+
+/// The MD5 of a prepared publish; empty for a removal.
+fn content_md5(request: &ConfigPublishRequest<'_>) -> String {
+    request.content_md5.map(|md5| Md5(md5).to_hex()).unwrap_or_default()
 }
 
 pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
@@ -170,8 +176,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         items,
     };
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
-    let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| Md5::digest(it).to_hex());
-    let md5s = batch.items.iter().map(|item| md5(item).unwrap_or_default()).collect();
+    let md5s = batch.items.iter().map(|item| content_md5(&item.request)).collect();
     let call = message::config::Call::Batch { batch: Box::new(batch), source: by };
     match api.shard_client.call(Call::Config(call)).await {
         CallResult::Done => {}
@@ -189,8 +194,8 @@ fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
         group: Some(name.group.to_owned().into()),
         tenant: Some(name.namespace.to_owned().into()),
         content: (!write.remove).then(|| write.content.into()),
-        cas_md5: None,
         addition: Pairs(members.map(|(key, value)| (key.into(), value.into())).collect()),
+        ..Default::default()
     };
     let action = if write.remove { BatchAction::Delete } else { BatchAction::Publish };
     BatchItem { action, base_md5: write.base_md5, request }

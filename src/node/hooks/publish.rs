@@ -4,9 +4,11 @@ use super::{Plugins, encryption, format};
 use crate::jobs::{self, Deadline, JobError};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
+use nacre_runtime::executor::cooperate;
 use nacre_runtime::panic;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::gray::{BETA, TAG_PREFIX};
+use nacre_shards::config::md5::Md5Hasher;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message::config::{BatchAction, BatchRequest};
@@ -21,20 +23,32 @@ const KEY: &str = "encryptedDataKey";
 
 type Request = ConfigPublishRequest<'static>;
 
+/// Sets the request's `content_md5`, in slices, so that validation does not hash the content in one
+/// turn. The content must not change afterwards.
+pub async fn hash_content(request: &mut Request) {
+    /// Bytes that are hashed in about 0.1 ms.
+    const STEP_BYTES: usize = 64 << 10;
+    let mut hasher = Md5Hasher::default();
+    for step in request.content.as_deref().unwrap_or_default().as_bytes().chunks(STEP_BYTES) {
+        hasher.update(step);
+        cooperate().await;
+    }
+    request.content_md5 = Some(hasher.finish().0);
+}
+
 impl Plugins {
-    /// Checks the format of the content, then encrypts it if the dataId selects encryption.
+    /// Checks the format of the content, encrypts it if the dataId selects encryption, and hashes
+    /// it.
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
         let has_key = request.addition.get(KEY).is_some_and(|key| !key.trim().is_empty());
         // Content encrypted by the client cannot be inspected, and is stored unchanged.
-        if has_key {
-            return Ok(());
-        }
-        if self.formats {
+        if self.formats && !has_key {
             self.check(request).await?;
         }
-        if self.encryption {
+        if self.encryption && !has_key {
             encrypt(tables, request);
         }
+        hash_content(request).await;
         Ok(())
     }
 
@@ -53,14 +67,12 @@ impl Plugins {
             if item.action == BatchAction::Publish {
                 let prepared = self.prepare(tables, &mut item.request).await;
                 prepared.map_err(|error| item.annotate(error))?;
-                // Small contents are checked inline, so yield to this core's other clients.
-                futures_lite::future::yield_now().await;
             }
         }
         Ok(())
     }
 
-    async fn check(&self, request: &Request) -> Result<(), CallError> {
+    async fn check(&self, request: &mut Request) -> Result<(), CallError> {
         let content = request.content.as_deref().unwrap_or_default();
         let config_type = request.addition.get("type").unwrap_or_default();
         let checked = if content.len() <= INLINE_CHECK_BYTES_MAX {
@@ -68,12 +80,15 @@ impl Plugins {
                 || format::check(config_type, content, Deadline::after(Duration::from_secs(1)));
             panic::isolate("format", check).map_err(JobError::from)?
         } else {
-            let (config_type, content) = (config_type.to_owned(), content.to_owned());
+            let (config_type, content) = (config_type.to_owned(), request.content.take());
             let check = move |deadline: Deadline| {
-                let checked = format::check(&config_type, &content, deadline);
-                (checked.is_ok() || !deadline.has_passed()).then_some(checked)
+                let text = content.as_deref().unwrap_or_default();
+                let checked = format::check(&config_type, text, deadline);
+                (checked.is_ok() || !deadline.has_passed()).then_some((checked, content))
             };
-            jobs::run_until("format", check).await?
+            let (checked, content) = jobs::run_until("format", check).await?;
+            request.content = content;
+            checked
         };
         checked.map_err(|error| CallError::invalid(error.to_string()))
     }

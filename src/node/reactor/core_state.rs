@@ -218,7 +218,9 @@ impl CoreState {
             {
                 self.shard_client.audit().begin_sdk_call(conn, stream, request, self.now.tick_ms);
             }
-            self.shard.handle(self.now, message, &mut self.effects);
+            if let Some(message) = self.task_calls.payloads().defer_large_publish(message) {
+                self.shard.handle(self.now, message, &mut self.effects);
+            }
             self.run_effects(sends);
         }
         resumed

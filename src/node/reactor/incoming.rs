@@ -191,7 +191,12 @@ impl Incoming<'_> {
                 }
             }
             unary::Unary::Message(message) => match self.deferred.barrier_for(kind, &message) {
-                None => self.dispatch(message),
+                None if kind != Kind::ConfigPublish => self.dispatch(message),
+                None => {
+                    if let Some(message) = self.task_calls.payloads().defer_large_publish(message) {
+                        self.dispatch(message);
+                    }
+                }
                 Some(barrier) => {
                     let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
                     self.effects.list.extend(self.deferred.linearize(&barrier, call, None));

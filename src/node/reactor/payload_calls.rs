@@ -1,14 +1,17 @@
-//! Nacos gRPC requests that a task handles instead of the shard: those of the AI registry.
+//! Nacos gRPC requests that a task handles instead of the shard: those of the AI registry, and the
+//! hashing of large configs.
 //!
 //! The task may call the shard on behalf of the request's connection. Such a call has an even
 //! stream number, which no client can use, so its response returns to the task.
 
+use crate::hooks::hash_content;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
-use nacre_runtime::executor::with_timeout;
+use nacre_runtime::executor::{spawn, with_timeout};
 use nacre_shards::auth::Subject;
 use nacre_shards::key::ConnKey;
+use nacre_shards::message::Message;
 use nacre_shards::message::body::Body;
 use nacre_storage::raft::runtime::{OnceSender, once};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -22,6 +25,9 @@ use std::time::Duration;
 /// Timeout of an internal shard call. Needed because the shard does not respond once the connection
 /// has closed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Contents up to this size are hashed in the turn that reads them, in half a millisecond.
+const INLINE_HASH_BYTES_MAX: usize = 256 << 10;
 
 /// Starts a task for a request. The handler must limit its tasks, because that also bounds this
 /// module's queues.
@@ -39,7 +45,7 @@ pub struct PayloadCall<'a> {
 /// The output that a task passes to the reactor.
 pub(super) enum Output {
     Response(Body),
-    Call(Option<Subject>, Box<Request<'static>>),
+    Call { publisher: Option<Subject>, author: Option<Box<str>>, request: Box<Request<'static>> },
 }
 
 /// The calls of one core; cheap to clone.
@@ -77,6 +83,31 @@ impl PayloadCalls {
 
     pub(super) fn connection(&self, conn: ConnKey) -> Connection {
         Connection { calls: self.clone(), conn }
+    }
+
+    /// Returns the message, unless it publishes a large config. That call reaches the shard when a
+    /// task has hashed the content. The memory budget bounds these tasks.
+    #[inline]
+    pub(super) fn defer_large_publish<'a>(&self, message: Message<'a>) -> Option<Message<'a>> {
+        match message {
+            Message::Call {
+                conn,
+                stream,
+                author,
+                request: Ok(Some(Request::ConfigPublish(publish))),
+                ..
+            } if publish.content.as_ref().is_some_and(|it| it.len() > INLINE_HASH_BYTES_MAX) => {
+                let (connection, mut publish) = (self.connection(conn), publish.into_owned());
+                let hash = async move {
+                    hash_content(&mut publish).await;
+                    let request = Box::new(Request::ConfigPublish(publish));
+                    connection.send(stream, Output::Call { publisher: None, author, request });
+                };
+                spawn(hash).detach();
+                None
+            }
+            message => Some(message),
+        }
     }
 
     pub(super) fn take(&self) -> Option<(ConnKey, u32, Output)> {
@@ -130,7 +161,10 @@ impl Connection {
         shared.last_stream.set(stream);
         let (sender, response) = once();
         shared.pending.borrow_mut().insert(stream, sender);
-        self.send(stream, Output::Call(user, Box::new(request)));
+        self.send(
+            stream,
+            Output::Call { publisher: user, author: None, request: Box::new(request) },
+        );
         let response = with_timeout(CALL_TIMEOUT, response).await;
         shared.pending.borrow_mut().remove(&stream);
         response?.ok()

@@ -60,11 +60,11 @@ impl CoreState {
                     let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
                     self.effects.push(Effect::Reply { conn, stream, body, delay_ms });
                 }
-                Output::Call(user, request) => {
-                    if let Some(user) = &user {
+                Output::Call { publisher, author, request } => {
+                    if let Some(user) = &publisher {
                         self.dispatch(sends, ShardMessage::Publisher { conn, user });
                     }
-                    let (app, tag, author, request) = (None, None, None, Ok(Some(*request)));
+                    let (app, tag, request) = (None, None, Ok(Some(*request)));
                     let call = ShardMessage::Call { conn, stream, app, tag, author, request };
                     self.dispatch(sends, call);
                 }

@@ -27,6 +27,10 @@ struct WriteInfo<'a> {
     limits: &'a Limits,
 }
 
+fn omits_history(limits: &Limits, cx: &ApplyContext) -> bool {
+    limits.history_entries_max == Limits::NO_HISTORY && cx.cluster_version >= version::NO_HISTORY
+}
+
 impl Configs {
     pub(super) fn publish_config(
         &mut self,
@@ -255,7 +259,7 @@ impl Configs {
         info: WriteInfo<'_>,
         cx: &mut ApplyContext,
     ) {
-        let content = old.content();
+        let content = if omits_history(info.limits, cx) { "".into() } else { old.content() };
         let row = Row {
             operation,
             at_ms: info.at_ms,
@@ -283,9 +287,7 @@ impl Configs {
         limits: &Limits,
         cx: &mut ApplyContext,
     ) {
-        if limits.history_entries_max == Limits::NO_HISTORY
-            && cx.cluster_version >= version::NO_HISTORY
-        {
+        if omits_history(limits, cx) {
             // Drop the config's whole history: an insert row takes its content from the next row,
             // so a gap is not allowed.
             return self.history.remove_all(key, &mut cx.records);
