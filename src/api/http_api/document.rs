@@ -7,12 +7,12 @@ use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
 use nacre_proto::json;
 use nacre_runtime::executor::cooperate;
-use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, limits, reply};
+use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, header, limits, reply};
 use serde_json::Value;
 use std::collections::VecDeque;
 
-/// The size at which a chunk ends: a few tenths of a millisecond of work. A response of one chunk
-/// has a `Content-Length`.
+/// The size at which a chunk ends: a few tenths of a millisecond of work. A response of one chunk,
+/// or of JSON text only, has a `Content-Length`.
 const CHUNK_BYTES: usize = 32 << 10;
 
 /// Bytes that the connection and the compressor buffer for a client that does not read.
@@ -33,6 +33,13 @@ enum Part {
     Items(NextItem, bool),
     /// The remaining members of an object, and whether one was written.
     Members(serde_json::map::IntoIter, bool),
+}
+
+impl Part {
+    /// The size of the encoding, if it is known in advance.
+    fn length(&self) -> Option<usize> {
+        if let Self::Text(text) = self { Some(text.len()) } else { None }
+    }
 }
 
 /// A sequence of parts that form one JSON text.
@@ -82,9 +89,14 @@ impl Document {
     }
 
     /// Wraps the document in a successful `Result`.
-    pub fn in_envelope(mut self) -> Self {
-        self.parts.push_front(Part::Text(r#"{"code":0,"message":"success","data":"#.into()));
-        self.text("}")
+    pub fn in_envelope(self) -> Self {
+        self.after(r#"{"code":0,"message":"success","data":"#).text("}")
+    }
+
+    /// Prepends JSON text as it is.
+    pub fn after(mut self, text: &'static str) -> Self {
+        self.parts.push_front(Part::Text(text.into()));
+        self
     }
 
     pub fn in_envelope_if(self, has_envelope: bool) -> Self {
@@ -98,11 +110,12 @@ impl Document {
     pub fn into_reply(mut self, deadline: Option<&DeadlineExtension>) -> Outcome {
         let mut unsent = UnsentBytes::default();
         unsent.resize(self.held_bytes)?;
+        let length: Option<usize> = self.parts.iter().map(Part::length).sum();
         let first = self.next_chunk();
         if self.parts.is_empty() {
             return Ok(reply::json(StatusCode::OK, first));
         }
-        unsent.resize(self.held_bytes + BUFFERED_BYTES)?;
+        unsent.resize(length.unwrap_or(self.held_bytes + BUFFERED_BYTES))?;
         let state = (self, unsent, deadline.cloned());
         let rest = stream::unfold(state, |(mut document, unsent, deadline)| async {
             deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
@@ -111,7 +124,11 @@ impl Document {
             Some((chunk, (document, unsent, deadline)))
         });
         let chunks = stream::once(first).chain(rest).map(Ok);
-        Ok(gzip::compressible(reply::streamed(StatusCode::OK, "application/json", chunks)))
+        let mut reply = reply::streamed(StatusCode::OK, "application/json", chunks);
+        if let Some(length) = length {
+            reply.headers_mut().insert(header::CONTENT_LENGTH, length.into());
+        }
+        Ok(gzip::compressible(reply))
     }
 
     /// Encodes the whole document, yielding between chunks. Fails with 503 if there is no memory
@@ -140,6 +157,10 @@ impl Document {
     /// Writes the start of a part, and requeues the remainder.
     fn write(&mut self, part: Part, out: &mut Vec<u8>) {
         match part {
+            Part::Text(mut text) if text.len() > CHUNK_BYTES => {
+                out.extend_from_slice(&text.split_to(CHUNK_BYTES));
+                self.parts.push_front(Part::Text(text));
+            }
             Part::Text(text) => out.extend_from_slice(&text),
             Part::Value(Value::Array(items)) => {
                 self.held_bytes += items.len() * VALUE_BYTES;

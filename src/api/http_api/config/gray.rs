@@ -6,7 +6,7 @@ use super::{
 };
 use crate::http_api::input::{self, Input};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, Reply, response};
+use crate::http_api::{Api, CallError, response};
 use nacre_proto::code::Code;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::gray::{BETA, LABEL_RULE_TYPE, TAG_PREFIX};
@@ -42,7 +42,6 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
             _ => Err(config_not_found().into()),
         };
     };
-    let _reservation = render::reserve(formal)?;
     let json = match input.version {
         Version::V3 => {
             // `hasBeta` and `grayNames` are nacre extensions; Nacos' console queries the beta of
@@ -55,12 +54,13 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
         _ => {
             let tenant = render::tenant(input, name.namespace);
             render::merge_fields(
-                render::info(name, tenant, formal, true),
+                render::info(name, tenant, formal, false),
                 render::advanced_info(formal),
             )
         }
     };
-    Ok(response::versioned_json(input.version, json.to_string().into()))
+    let document = render::with_content(json, name.data_id, formal)?;
+    Ok(document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)?)
 }
 
 /// v1: the details of a config without its content.
@@ -76,20 +76,24 @@ pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub fn beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
-    let _reservation = beta.map(|(_, beta)| render::reserve(&beta.variant)).transpose()?;
     if input.version == Version::V1 {
-        let json = beta.map_or(Value::Null, |(name, beta)| {
-            let tenant = render::tenant(input, name.namespace);
-            let info = render::info(name, tenant, &beta.variant, true);
-            render::merge_fields(info, json!({ "betaIps": beta.rule().expression }))
-        });
-        return Ok(result_with_message("query beta ok", &json));
+        let data = match beta {
+            Some((name, beta)) => {
+                let tenant = render::tenant(input, name.namespace);
+                let mut info = render::info(name, tenant, &beta.variant, false);
+                info["betaIps"] = beta.rule().expression.into();
+                render::with_content(info, name.data_id, &beta.variant)?
+            }
+            None => Value::Null.into(),
+        };
+        let result = data.after(r#"{"code":200,"message":"query beta ok","data":"#).text("}");
+        return Ok(result.into_reply(input.deadline)?);
     }
     if beta.is_none() && input.path.contains("/v3/console/") {
         return Ok(response::result(b"null"));
     }
     let (name, beta) = beta.ok_or_else(config_not_found)?;
-    Ok(response::result(render::gray(name, beta).to_string().as_bytes()))
+    Ok(render::gray(name, beta)?.into_reply(input.deadline)?)
 }
 
 /// Removes the beta variant; succeeds if there is none (`config.md` 20).
@@ -98,7 +102,9 @@ pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     request.tag = Some(BETA.into());
     send_remove(api, request, author(input)).await?;
     Ok(match input.version {
-        Version::V1 => result_with_message("stop beta ok", &Value::Bool(true)),
+        Version::V1 => {
+            reply::json(StatusCode::OK, r#"{"code":200,"message":"stop beta ok","data":true}"#)
+        }
         version => done(version),
     })
 }
@@ -114,8 +120,7 @@ pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
             "Config gray version not found.",
         )
     })?;
-    let _reservation = render::reserve(&gray.variant)?;
-    Ok(response::result(render::gray(config, gray).to_string().as_bytes()))
+    Ok(render::gray(config, gray)?.into_reply(input.deadline)?)
 }
 
 /// Creates or replaces a named gray release.
@@ -178,9 +183,4 @@ fn check_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {
 
 fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
     validate::gray::name(input.required("grayName")?.trim())
-}
-
-fn result_with_message(message: &str, data: &Value) -> Reply {
-    let json = json!({ "code": 200, "message": message, "data": data });
-    reply::json(StatusCode::OK, json.to_string())
 }

@@ -1,6 +1,7 @@
 //! Returns a config's content, in the variant that applies to the client.
 
 use super::{HandlerResult, NameParams, config_not_found, render, uncached};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Reply, response};
@@ -30,11 +31,10 @@ pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
             reply::with_type(StatusCode::OK, kind, plain_content(&lookup)?)
         }
         Version::V2 | Version::V3 => {
-            let _reservation = render::reserve(variant)?;
-            let content = encryption::plaintext(input.get("dataId").unwrap_or_default(), variant);
-            let mut data = Vec::with_capacity(content.len() + 2);
-            json::write_string(&mut data, &content);
-            response::result(&data)
+            let data_id = input.get("dataId").unwrap_or_default();
+            let content = render::escaped_content(data_id, variant)?;
+            let data = Document::default().text("\"").text(content).text("\"");
+            data.in_envelope().into_reply(input.deadline)?
         }
     };
     Ok(with_content_headers(reply, &lookup, variant))
@@ -50,17 +50,13 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     let details = variant.details();
     let gray = lookup.gray().map(|gray| gray.rule());
-    let _reservation = render::reserve(variant)?;
     let tag = gray.filter(|rule| rule.kind == RuleKind::Tag);
-    let mut out =
-        b"{\"resultCode\":200,\"errorCode\":0,\"message\":null,\"requestId\":null,".to_vec();
-    let (stored, data_id) = (variant.content(), input.get("dataId").unwrap_or_default());
-    let content = encryption::plaintext(data_id, variant);
+    let data_id = input.get("dataId").unwrap_or_default();
+    let content = render::escaped_content(data_id, variant)?;
     // A client that receives plaintext must not decrypt it again.
-    let key = if content == stored { details.encrypted_data_key } else { "" };
-    out.extend_from_slice(b"\"success\":true,\"content\":");
-    json::write_string(&mut out, &content);
-    out.extend_from_slice(b",\"encryptedDataKey\":");
+    let is_decrypted = encryption::uses_encryption(data_id) && content != variant.escaped;
+    let key = if is_decrypted { "" } else { details.encrypted_data_key };
+    let mut out = b"\",\"encryptedDataKey\":".to_vec();
     json::write_string(&mut out, key);
     out.extend_from_slice(b",\"contentType\":");
     json::write_string(&mut out, details.config_type);
@@ -76,7 +72,10 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     out.extend_from_slice(b",\"beta\":");
     json::write_bool(&mut out, gray.is_some_and(|rule| rule.kind == RuleKind::Beta));
     out.push(b'}');
-    Ok(response::result(&out))
+    let data = Document::default()
+        .text(r#"{"resultCode":200,"errorCode":0,"message":null,"requestId":null,"#)
+        .text(r#""success":true,"content":""#);
+    Ok(data.text(content).text(out).in_envelope().into_reply(input.deadline)?)
 }
 
 fn find(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError> {

@@ -1,10 +1,13 @@
 //! Configs and their history as JSON, in the format of each version (`http-api.md` 2.1, 2.4, 7.2).
 
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{CallError, memory};
+use bytes::Bytes;
 use nacre_node::hooks::encryption;
-use nacre_runtime::heap::{Reservation, UNCHECKED_BYTES};
+use nacre_proto::json;
+use nacre_runtime::heap::UNCHECKED_BYTES;
 use nacre_shards::config::class::ConfigClass;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Gray, Variant};
@@ -18,10 +21,31 @@ use std::borrow::Cow;
 /// Width of Nacos' database column, whose padding appears in responses.
 const OPERATION_WIDTH: usize = 10;
 
-/// Reserves memory for a response with this content: its text, a JSON value and the encodings.
-pub fn reserve(variant: &Variant) -> Result<Reservation, CallError> {
+/// The decrypted content as a JSON string without its quotes. Readers share the stored copy, unless
+/// it is encrypted.
+pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallError> {
+    if !encryption::uses_encryption(data_id) {
+        return Ok(variant.escaped.clone());
+    }
+    // Three copies: the ciphertext, the plain text and its encoding.
     let bytes = variant.escaped.len();
-    memory::reserve(if bytes > UNCHECKED_BYTES { 3 * bytes } else { 0 })
+    let _reservation = memory::reserve(if bytes > UNCHECKED_BYTES { 3 * bytes } else { 0 })?;
+    let mut escaped = Vec::new();
+    json::write_escaped(&mut escaped, &encryption::plaintext(data_id, variant));
+    Ok(escaped.into())
+}
+
+/// An object with the members of `fields`, and the variant's decrypted content in `content`.
+pub fn with_content(
+    mut fields: Value,
+    data_id: &str,
+    variant: &Variant,
+) -> Result<Document, CallError> {
+    fields.as_object_mut().and_then(|fields| fields.remove("content"));
+    let mut rest = fields.to_string();
+    rest.replace_range(..1, "\",");
+    let content = escaped_content(data_id, variant)?;
+    Ok(Document::default().text(r#"{"content":""#).text(content).text(rest))
 }
 
 /// The namespace as the client sent it: up to v2, the default namespace may be blank.
@@ -84,11 +108,10 @@ pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
     json
 }
 
-/// v3 `ConfigDetailInfo`.
+/// v3 `ConfigDetailInfo`, without its content.
 pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let more = json!({
-        "content": encryption::plaintext(name.data_id, variant),
         "desc": details.description,
         "encryptedDataKey": details.encrypted_data_key,
         "createUser": details.source_user,
@@ -111,8 +134,8 @@ pub fn gray_names(entry: &Entry) -> Vec<&str> {
     entry.grays.iter().map(|gray| &*gray.name).collect()
 }
 
-/// v3 `ConfigGrayInfo`.
-pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Value {
+/// v3 `ConfigGrayInfo`, in an envelope.
+pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
     let rule = gray.rule();
     let rule = json!({
         "type": rule.kind.name(),
@@ -121,7 +144,8 @@ pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Value {
         "priority": rule.priority,
     });
     let more = json!({ "grayName": gray.name, "grayRule": rule.to_string() });
-    merge_fields(detail(name, &gray.variant), more)
+    let fields = merge_fields(detail(name, &gray.variant), more);
+    Ok(with_content(fields, name.data_id, &gray.variant)?.in_envelope())
 }
 
 /// Adds the fields of `extra` to `target`.
