@@ -232,6 +232,9 @@ impl Kind {
     }
 }
 
+/// Maximum elements of an HTTP parameter or a typed request. A core parses them in about 3 ms.
+pub const ELEMENTS_MAX: usize = 16_384;
+
 /// An upper bound of the memory that parsing a JSON text, or a list of pairs, allocates for its
 /// elements. Strings are not included: they take at most the size of the text.
 pub fn element_bytes_max(text: &[u8]) -> usize {

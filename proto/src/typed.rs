@@ -8,7 +8,9 @@ pub use crate::generated::nacre::events::v1 as events;
 pub use crate::generated::nacre::lock::v1 as lock;
 pub use crate::generated::nacre::naming::v1 as naming;
 
-use prost::encoding::{WireType, encode_key, encode_varint};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+};
 
 /// Decodes a `BatchWriteConfigsRequest` only to count its writes. A write can be two bytes on the
 /// wire but takes about 200 in memory.
@@ -16,6 +18,27 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 pub struct WriteCount {
     #[prost(message, repeated, tag = "1")]
     pub writes: Vec<()>,
+}
+
+/// Whether a message and its direct children have more than `max` fields. It reads no further than
+/// that, and allocates nothing.
+pub fn has_more_fields_than(message: &[u8], max: usize) -> bool {
+    let with_children = |child| std::iter::once(child).chain(fields(child));
+    fields(message).flat_map(with_children).nth(max).is_some()
+}
+
+/// The fields of a message, up to the first malformed one. Each item is the value of a
+/// length-delimited field, or empty.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (tag, wire_type) = decode_key(&mut message).ok()?;
+        if wire_type != WireType::LengthDelimited {
+            skip_field(wire_type, tag, &mut message, DecodeContext::default()).ok()?;
+            return Some(&[][..]);
+        }
+        let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
+        message.split_off(..length)
+    })
 }
 
 /// Appends the tag and length of a string or message field whose value of `bytes` bytes is encoded

@@ -204,6 +204,7 @@ impl Route {
             .requires(self.requirement)
             .target(self.resource.map_or(Target::Ai(self.name_field), Target::Named))
             .body_limit(self.body_bytes_max)
+            .parses_off_core()
             .takes(vec![self.parameters, "namespaceId"].leak())
             .route(self.verb, path, Some((action, scope)))
     }

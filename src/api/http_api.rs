@@ -69,6 +69,7 @@ use nacre_node::telemetry::histogram::Series;
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
+use nacre_runtime::heap::{self, RequestError};
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::config::table::Tables;
@@ -300,7 +301,7 @@ impl Api {
         let buffered = match body::read_budgeted(incoming, bytes_max, &self.body_budget).await {
             Ok(buffered) => buffered,
             Err(error) => {
-                return response::rejection_reply(&body_rejection(error, bytes_max), version);
+                return response::rejection_reply(&body_rejection(error, head, bytes_max), version);
             }
         };
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
@@ -383,6 +384,9 @@ impl Api {
     }
 
     async fn call(&self, operation: &Operation, input: &Input<'_>) -> Outcome {
+        if !operation.parses_off_core {
+            memory::check_elements(self, input)?;
+        }
         match operation.handler {
             Handler::Inline(Inline::InstanceList) => instance::list(self, input).await,
             Handler::Inline(Inline::HostList) => instance::hosts(self, input).await,
@@ -583,13 +587,17 @@ fn unsupported(reason: &'static str) -> CallError {
     CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, reason)
 }
 
-fn body_rejection(error: BodyError, bytes_max: usize) -> CallError {
+fn body_rejection(error: BodyError, head: &Parts, bytes_max: usize) -> CallError {
+    let declared = header_str(head, header::CONTENT_LENGTH).and_then(|text| text.parse().ok());
     match error {
         BodyError::TooLong => {
             let text = format!("the request body exceeds {bytes_max} bytes");
             CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
         }
         BodyError::Incomplete => CallError::invalid("the request body is truncated"),
+        BodyError::OverBudget if declared.is_some_and(heap::is_request_too_large) => {
+            memory::rejection(RequestError::TooLarge)
+        }
         BodyError::OverBudget => CallError::busy(
             "not enough memory for the request body: too many concurrent requests, or the memory \
              budget is exhausted",

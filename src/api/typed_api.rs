@@ -35,9 +35,12 @@ use nacre_node::rate_limit::{Point, RateLimits};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::task_calls::{Call, CallOutput, Client, EncodedMessage, Handler, Reply};
+use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::metrics;
+use nacre_proto::request::ELEMENTS_MAX;
 use nacre_proto::standard::Message;
+use nacre_proto::typed::has_more_fields_than;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor::sleep;
@@ -163,7 +166,8 @@ impl Handler for TypedApi {
     ) -> Option<Reply> {
         let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
-        if !matches!(op, Op::Query | Op::Register) || self.is_auth_enabled() || is_limited() {
+        let is_inline = matches!(op, Op::Query | Op::Register) && !is_large(message);
+        if !is_inline || self.is_auth_enabled() || is_limited() {
             return Some(reply);
         }
         let prepared = match op {
@@ -228,10 +232,10 @@ fn serve<M: Into<EncodedMessage>>(
         let grant = grant.as_deref();
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
         let audited = audit::request(op, call.peer);
-        if call.message.len() > heap::UNCHECKED_BYTES {
-            let checked = scope(audited.clone(), Box::pin(caller.authenticate()).as_mut()).await;
-            if let Err(denial) = checked {
-                let denied = Err::<EncodedMessage, _>(denial.into());
+        if is_large(&call.message) {
+            let mut check = Box::pin(check_large(op, &caller, &call.message));
+            if let Err(error) = scope(audited.clone(), check.as_mut()).await {
+                let denied = Err::<EncodedMessage, _>(error);
                 audited.inspect(|audited| audit::finish(audited, &denied));
                 return call.client.end(to_response(denied));
             }
@@ -242,6 +246,21 @@ fn serve<M: Into<EncodedMessage>>(
         audited.inspect(|audited| audit::finish(audited, &result));
         call.client.end(to_response(result));
     }
+}
+
+fn is_large(message: &[u8]) -> bool {
+    message.len() > heap::UNCHECKED_BYTES
+}
+
+/// Authenticates a large request before it is decoded, and limits its elements. Requests with
+/// config content are exempt from the limit, because text may look like fields.
+async fn check_large(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
+    caller.authenticate().await?;
+    if matches!(op, Op::Publish | Op::Batch) || !has_more_fields_than(message, ELEMENTS_MAX) {
+        return Ok(());
+    }
+    caller.api.metrics.inc(Counter::LimitRequestElements);
+    Err(RpcError::invalid("", format!("the request has more than {ELEMENTS_MAX} elements")))
 }
 
 fn to_response<M: Into<EncodedMessage>>(result: Outcome<M>) -> CallOutput {
@@ -298,9 +317,9 @@ impl TypedApi {
 /// have two bytes on the wire and 24 in memory.
 pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
-    let bytes = if message.len() > heap::UNCHECKED_BYTES { message.len() * EXPANSION } else { 0 };
-    let _reservation = heap::reserve(bytes)
-        .ok_or_else(|| RpcError::new(Status::ResourceExhausted, heap::REQUEST_REJECTED))?;
+    let bytes = if is_large(message) { message.len() * EXPANSION } else { 0 };
+    let _reservation = heap::reserve_parsed(bytes)
+        .map_err(|error| RpcError::new(Status::ResourceExhausted, error.to_string()))?;
     read_flat(message)
 }
 

@@ -21,8 +21,18 @@ pub const UNCHECKED_BYTES: usize = 64 << 10;
 /// The error message for a response that does not fit.
 pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry later";
 
-/// The error message for a request whose parsed form does not fit.
-pub const REQUEST_REJECTED: &str = "not enough memory for the request; retry later";
+/// The reason that there is no memory for a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    #[error("not enough memory for the request; retry later")]
+    Busy,
+    /// The request would not fit into an idle node either.
+    #[error(
+        "the request is too large for the server's memory limit; send a smaller one, or raise \
+         nacre.memory.limit"
+    )]
+    TooLarge,
+}
 
 /// Copies of a request while it is decoded and turned into a command.
 const REQUEST_COPIES: usize = 3;
@@ -129,6 +139,17 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     }
     ALLOCATED.fetch_add(bytes as isize, Relaxed);
     Some(Reservation(bytes as isize)).filter(|_| admit(0))
+}
+
+/// Reserves memory for the parsed form of a request.
+pub fn reserve_parsed(bytes: usize) -> Result<Reservation, RequestError> {
+    let error = || if bytes as u64 > limit() { RequestError::TooLarge } else { RequestError::Busy };
+    reserve(bytes).ok_or_else(error)
+}
+
+/// Returns true if [`admit_request`] would reject a request of this size even on an idle node.
+pub fn is_request_too_large(bytes: u64) -> bool {
+    bytes.saturating_mul(REQUEST_COPIES as u64) > limit()
 }
 
 /// Returns true if a core may keep receiving a request. `buffered` is the size of all its buffered

@@ -4,12 +4,42 @@ use super::input::Input;
 use super::operation::{Operation, Pending};
 use super::route::Route;
 use super::unsent::{UnsentBytes, exhausted};
-use super::{CallError, Outcome, Reply, response};
+use super::{Api, CallError, Outcome, Reply, response};
 use futures_lite::future::poll_once;
 use http::Method;
 use nacre_node::jobs;
-use nacre_proto::request::element_bytes_max;
-use nacre_runtime::heap::{self, Reservation};
+use nacre_node::telemetry::counter::Counter;
+use nacre_proto::code::Code;
+use nacre_proto::request::{ELEMENTS_MAX, element_bytes_max};
+use nacre_runtime::heap::{self, RequestError, Reservation};
+use nacre_shards::message::result::ErrorKind;
+
+/// Parameters with config content, which are not parsed on a core.
+const CONTENTS: [&str; 2] = ["content", "before"];
+
+pub(super) fn rejection(error: RequestError) -> CallError {
+    match error {
+        RequestError::Busy => CallError::busy(error.to_string()),
+        RequestError::TooLarge => {
+            CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, error.to_string())
+        }
+    }
+}
+
+/// Rejects a parameter with so many elements that parsing them would hold the core. `instances` is
+/// exempt: it may list all instances of a service.
+pub(super) fn check_elements(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+    let is_too_long = |(name, value): &(&str, &str)| {
+        value.len() > heap::UNCHECKED_BYTES
+            && !CONTENTS.contains(name)
+            && *name != "instances"
+            && value.matches(',').nth(ELEMENTS_MAX).is_some()
+    };
+    let Some((name, _)) = input.form.iter().find(is_too_long) else { return Ok(()) };
+    api.metrics.0.inc(Counter::LimitRequestElements);
+    let text = format!("Param '{name:.64}' is illegal, it has more than {ELEMENTS_MAX} elements");
+    Err(CallError::invalid(text))
+}
 
 /// Reserves memory for building a response.
 pub(super) fn reserve(bytes: usize) -> Result<Reservation, CallError> {
@@ -47,14 +77,13 @@ pub(super) async fn with_parse_budget<'a>(
 ) -> Outcome {
     let mut bytes = 0;
     if input.body.len() > heap::UNCHECKED_BYTES {
-        let values = input.form.iter().filter(|(name, _)| !["content", "before"].contains(name));
+        let values = input.form.iter().filter(|(name, _)| !CONTENTS.contains(name));
         let is_json = matches!(input.body.trim_ascii_start().first(), Some(b'[' | b'{'));
         let json = (is_json && !operation.has_content).then_some(input.body);
         let inputs = values.map(|(_, value)| value.as_bytes()).chain(json);
         bytes = inputs.map(element_bytes_max).sum::<usize>();
     }
-    let reservation =
-        heap::reserve(bytes).ok_or_else(|| CallError::busy(heap::REQUEST_REJECTED))?;
+    let reservation = heap::reserve_parsed(bytes).map_err(rejection)?;
     let mut handler = handler();
     if let Some(outcome) = poll_once(&mut handler).await {
         return outcome;

@@ -153,6 +153,8 @@ pub struct Operation {
     pub body_bytes_max: usize,
     /// Whether the request body contains config content.
     pub has_content: bool,
+    /// Whether another thread parses the parameters, which may then have any number of elements.
+    pub parses_off_core: bool,
     /// Whether the operation waits for the read barrier, because it reads this node's copy of
     /// configs, history or quotas.
     pub reads_configs: bool,
@@ -192,6 +194,7 @@ impl Operation {
             histogram: None,
             body_bytes_max: FORM_BYTES_MAX,
             has_content: false,
+            parses_off_core: false,
             reads_configs: false,
             is_search: false,
             is_essential: false,
@@ -225,6 +228,7 @@ impl Operation {
         histogram(histogram: HttpRequest) { histogram: Some(histogram) }
         body_limit(bytes: usize) { body_bytes_max: bytes }
         content() { body_bytes_max: CONTENT_BYTES_MAX, has_content: true }
+        parses_off_core() { parses_off_core: true }
         reads_configs() { reads_configs: true }
         search() { is_search: true }
         essential() { is_essential: true }

@@ -1,7 +1,7 @@
 //! Extracts headers, parameters and the client's address from a request.
 
-use super::CallError;
 use super::route::Route;
+use super::{CallError, memory};
 use http::request::Parts;
 use nacre_runtime::heap;
 use nacre_transport::http1::form::{self, Form};
@@ -44,8 +44,7 @@ pub(super) async fn parameters<'a>(
     if !rest.is_empty() {
         // Credentials may be among the parameters, so this precedes authentication. The result is
         // flat, and no larger than the text.
-        let reservation = heap::reserve(rest.len());
-        let _reservation = reservation.ok_or_else(|| CallError::busy(heap::REQUEST_REJECTED))?;
+        let _reservation = heap::reserve_parsed(rest.len()).map_err(memory::rejection)?;
         Box::pin(form.add_in_slices(rest)).await.map_err(malformed)?;
     }
     Ok(form)

@@ -28,11 +28,7 @@ const NAMESPACE_BYTES_MAX: usize = 128;
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let request: WatchEventsRequest = read(message)?;
-    if !is_within_limits(&request) {
-        caller.api.metrics.inc(Counter::LimitEventFilter);
-        let limits = format!("{FILTER_ENTRIES_MAX} entries of {NAMESPACE_BYTES_MAX} bytes");
-        return Err(RpcError::invalid("namespaces", format!("a filter is limited to {limits}")));
-    }
+    check_limits(&request).inspect_err(|_| caller.api.metrics.inc(Counter::LimitEventFilter))?;
     let filter = filter(&request)?;
     let Caller { api, metadata, peer, .. } = caller;
     let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
@@ -61,11 +57,20 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     }
 }
 
-/// Whether the filter is small enough. It is limited because the stream holds it and every core
-/// compares each event with it.
-fn is_within_limits(request: &WatchEventsRequest) -> bool {
-    request.namespaces.len().max(request.kinds.len()) <= FILTER_ENTRIES_MAX
-        && request.namespaces.iter().all(|name| name.len() <= NAMESPACE_BYTES_MAX)
+/// The filter is limited because the stream holds it and every core compares each event with it.
+fn check_limits(request: &WatchEventsRequest) -> Outcome<()> {
+    let WatchEventsRequest { namespaces, kinds, .. } = request;
+    for (field, entries) in [("namespaces", namespaces.len()), ("kinds", kinds.len())] {
+        if entries > FILTER_ENTRIES_MAX {
+            let text = format!("{field} has {entries} entries; the limit is {FILTER_ENTRIES_MAX}");
+            return Err(RpcError::invalid(field, text));
+        }
+    }
+    if namespaces.iter().any(|name| name.len() > NAMESPACE_BYTES_MAX) {
+        let text = format!("a name in namespaces exceeds {NAMESPACE_BYTES_MAX} bytes");
+        return Err(RpcError::invalid("namespaces", text));
+    }
+    Ok(())
 }
 
 fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {

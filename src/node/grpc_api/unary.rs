@@ -10,7 +10,7 @@ use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Module as RequestModule, Request};
-use nacre_runtime::heap;
+use nacre_runtime::heap::{self, RequestError};
 use nacre_shards::auth::Denial;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::home::requests;
@@ -147,11 +147,12 @@ fn large_request<'a>(
     if let Err(error) = gate.authenticate(view) {
         return unauthorized(conn, stream, kind, view, error);
     }
-    let Some(_reservation) = heap::reserve(kind.parsed_bytes_max(view.body)) else {
-        let code = Code::OverThreshold.number();
-        return Unary::Response(response::naming::typed_error(kind, code, heap::REQUEST_REJECTED));
+    let (code, error) = match heap::reserve_parsed(kind.parsed_bytes_max(view.body)) {
+        Ok(_reservation) => return request(conn, stream, kind, gate, view),
+        Err(error @ RequestError::Busy) => (Code::OverThreshold, error),
+        Err(error @ RequestError::TooLarge) => (Code::InvalidParam, error),
     };
-    request(conn, stream, kind, gate, view)
+    Unary::Response(response::naming::typed_error(kind, code.number(), &error.to_string()))
 }
 
 /// Translates a request whose type has a handler. As in Nacos, the body is parsed before

@@ -83,6 +83,8 @@ entries! {
         LimitDelayed ["limit" = "delayed_answers"],
         LimitMessage ["limit" = "message_bytes"],
         LimitRequestBytes ["limit" = "request_bytes"],
+        LimitRequestElements ["limit" = "request_elements"],
+        LimitResponseBytes ["limit" = "response_bytes"],
         LimitUploads ["limit" = "unfinished_uploads"],
         LimitOpenFiles ["limit" = "open_files"],
         LimitStreams ["limit" = "streams"],
