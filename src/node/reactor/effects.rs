@@ -3,7 +3,7 @@
 use super::core_state::CoreState;
 use super::delayed::DelayedReply;
 use super::incoming::Arrival;
-use super::limits::{CONGESTED_BYTES, RELIEVED_BYTES};
+use super::limits::{CONGESTED_BYTES, RELIEVED_BYTES, RESPONSE_BYTES_MAX};
 use super::payload_calls::is_internal;
 use super::replica::{Proposal, ReadState};
 use super::responses::push_not_serving;
@@ -16,10 +16,11 @@ use nacre_proto::payload::encode_head;
 use nacre_proto::request::Kind;
 use nacre_runtime::engine::{Closing, Sends, Socket};
 use nacre_shards::key::ConnKey;
-use nacre_shards::limits::RETAINED_CAPACITY;
+use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
+use nacre_shards::response::naming::failure_as;
 use nacre_transport::grpc::{self, Outcome};
 
 impl CoreState {
@@ -41,6 +42,13 @@ impl CoreState {
         match effect {
             Effect::Reply { stream, body, .. } if is_internal(stream) => {
                 self.task_calls.payloads().deliver(stream, body);
+            }
+            Effect::Reply { conn, stream, body, .. } if body.json.len() > RESPONSE_BYTES_MAX => {
+                let text = self.reject_response(body.json.len());
+                let body = failure_as(body.kind, Code::ServerError.number(), &text);
+                // The delay slows down SDKs, which query a changed config until they have it.
+                let delay_ms = REJECTION_DELAY_MS;
+                self.run_effect(sends, Effect::Reply { conn, stream, body, delay_ms });
             }
             Effect::Reply { conn, stream, body, delay_ms: 0 } => {
                 self.reply(sends, conn, stream, &body);
@@ -76,6 +84,16 @@ impl CoreState {
             }
             Effect::CoreReply { to, core_reply } => self.outgoing.replies.push((to.0, core_reply)),
         }
+    }
+
+    /// Counts a response that exceeds [`RESPONSE_BYTES_MAX`], and returns the error message.
+    #[cold]
+    pub(super) fn reject_response(&self, bytes: usize) -> String {
+        self.metrics.inc(Counter::LimitResponseBytes);
+        format!(
+            "the response has {bytes} bytes, and gRPC responses are limited to \
+             {RESPONSE_BYTES_MAX}; make the config or list smaller, or read it over HTTP"
+        )
     }
 
     pub(super) fn reply(&mut self, sends: &mut Sends, conn: ConnKey, stream: u32, body: &Body) {

@@ -14,6 +14,9 @@ pub const RELIEVED_BYTES: usize = 8 * 1024;
 /// [`BACKLOGGED_PUSHES_PER_TURN`]: bytes that the kernel has not accepted stay in our memory.
 pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
+/// Maximum size of one gRPC response: what a connection may hold, less space for the framing.
+pub const RESPONSE_BYTES_MAX: usize = nacre_transport::http2::limits::PENDING_BYTES_MAX - 1_024;
+
 /// TLS handshakes advanced in one turn. One takes 0.2 ms with an elliptic key and 1 ms with RSA, so
 /// this bounds the delay of other clients during a connection storm.
 pub const HANDSHAKES_PER_TURN_MAX: usize = 8;

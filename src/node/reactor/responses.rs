@@ -2,6 +2,7 @@
 //! reflection and task output.
 
 use super::core_state::CoreState;
+use super::limits::RESPONSE_BYTES_MAX;
 use super::link::{Link, conn_key};
 use super::payload_calls::Output;
 use super::secured;
@@ -76,8 +77,15 @@ impl CoreState {
     /// Sends the output of handler tasks. Returns the number of messages.
     pub fn take_task_output(&mut self, sends: &mut Sends) -> usize {
         let mut count = self.take_payload_output(sends);
-        while let Some((conn, stream, output)) = self.task_calls.take() {
+        while let Some((conn, stream, mut output)) = self.task_calls.take() {
             count += 1;
+            if let CallOutput::Reply(message) | CallOutput::Push(message) = &output
+                && message.parts().len() > RESPONSE_BYTES_MAX
+            {
+                let text = self.reject_response(message.parts().len());
+                let (status, details) = (grpc::Status::ResourceExhausted, Vec::new());
+                output = CallOutput::Fail { status, text, details };
+            }
             let link = self.links.get(conn.slot, conn.generation).filter(|link| !link.closing);
             let Some(link) = link else { continue };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
