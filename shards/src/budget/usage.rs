@@ -133,6 +133,17 @@ impl Usage {
         accounts.filter(|of| *of.namespace == *namespace).map(|account| account.amount()).sum()
     }
 
+    /// The namespaces that are in use on this node, whether they were created or not. A name may
+    /// occur more than once.
+    pub fn namespaces(&self) -> Vec<Arc<str>> {
+        let mut all = Vec::new();
+        for bucket in &self.buckets {
+            let accounts = bucket.load();
+            all.extend(accounts.iter().filter_map(|it| Some(it.upgrade()?.namespace.clone())));
+        }
+        all
+    }
+
     /// The estimated memory of all namespaces.
     pub fn total_bytes(&self) -> u64 {
         self.total_bytes.load(Relaxed).try_into().unwrap_or(0)

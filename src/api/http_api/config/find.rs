@@ -13,6 +13,7 @@ use crate::http_api::operation::IntoOutcome;
 use crate::http_api::{Api, CallError, unexpected};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
+use nacre_runtime::executor::for_each;
 use nacre_shards::auth::ResourceKind;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
@@ -22,6 +23,7 @@ use nacre_shards::message::call::{Call, Case, Name};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::validate::read::check_ready;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -100,15 +102,25 @@ async fn services(
     text: &str,
     rows_max: usize,
 ) -> Result<Vec<ServiceKey>, HandlerError> {
-    let StateReply::Namespaces(all) = query_state(api, StateQuery::Namespaces).await? else {
-        return Ok(Vec::new());
-    };
-    let ids = all.into_iter().map(|(id, ..)| id);
-    let ids = ids.filter(|id| only_namespace.is_none_or(|only_namespace| *only_namespace == **id));
+    // Clients may register services in a namespace that was never created.
+    let mut namespaces = BTreeSet::new();
+    match only_namespace {
+        Some(namespace) => _ = namespaces.insert(Arc::from(namespace)),
+        None => {
+            let in_use = api.tables.budget().usage().namespaces();
+            for_each(in_use, |namespace| _ = namespaces.insert(namespace)).await;
+            if let StateReply::Namespaces(all) = query_state(api, StateQuery::Namespaces).await? {
+                namespaces.extend(all.into_iter().map(|(id, ..)| Arc::from(&*id)));
+            }
+        }
+    }
     let mut results = Vec::new();
-    for namespace in ids.filter(|id| reader.may_read_in(id)) {
-        let name =
-            Name { namespace: namespace.into(), group: String::new(), service: text.to_owned() };
+    for namespace in namespaces.iter().filter(|id| reader.may_read_in(id)) {
+        let name = Name {
+            namespace: namespace.to_string(),
+            group: String::new(),
+            service: text.to_owned(),
+        };
         for page_no in 1.. {
             let (name, case) = (name.clone(), Case::Insensitive);
             let search = Call::Search { name, case, page_no, page_size: SERVICES_PER_QUERY };
