@@ -30,18 +30,22 @@ pub(super) struct Changes {
     membership: StoredMembership,
 }
 
-fn record_bytes(key: &Bytes, value: Option<&Bytes>) -> usize {
-    key.len() + value.map_or(0, Bytes::len)
+/// The memory of a pending record.
+fn record_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
+    /// The map's entry with its spare capacity, and the spare capacity of the buffers. For a small
+    /// config this is more than the record itself.
+    const OVERHEAD_BYTES: usize = 256;
+    OVERHEAD_BYTES + key_bytes + value.map_or(0, Bytes::len)
 }
 
 impl PendingRecords {
     /// Adds changed records; they replace earlier ones of the same key.
     pub fn add(&mut self, records: &mut Vec<Record>) {
         for Record { table, key, value } in records.drain(..) {
-            self.bytes += record_bytes(&key, value.as_ref());
             let key_bytes = key.len();
+            self.bytes += record_bytes(key_bytes, value.as_ref());
             if let Some(old) = self.records.insert((table, key), value) {
-                self.bytes -= key_bytes + old.as_ref().map_or(0, Bytes::len);
+                self.bytes -= record_bytes(key_bytes, old.as_ref());
             }
         }
     }
@@ -58,7 +62,7 @@ impl PendingRecords {
             if let std::collections::hash_map::Entry::Vacant(slot) =
                 self.records.entry((table, key))
             {
-                self.bytes += record_bytes(&slot.key().1, value.as_ref());
+                self.bytes += record_bytes(slot.key().1.len(), value.as_ref());
                 slot.insert(value);
             }
         }
