@@ -55,6 +55,7 @@ mod http_admin;
 mod http_naming;
 mod instances_file;
 mod jobs;
+mod large_requests;
 mod large_services;
 mod limits;
 mod limits_by_point;

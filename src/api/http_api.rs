@@ -69,7 +69,7 @@ use nacre_node::telemetry::histogram::Series;
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::heap::{self, RequestError};
+use nacre_runtime::heap::RequestError;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::config::table::Tables;
@@ -300,8 +300,12 @@ impl Api {
         let bytes_max = route.operation.body_bytes_max;
         let buffered = match body::read_budgeted(incoming, bytes_max, &self.body_budget).await {
             Ok(buffered) => buffered,
+            Err(BodyError::OverBudget) if memory::can_never_fit(head) => {
+                let error = memory::rejection(RequestError::TooLarge);
+                return response::rejection_reply(&error, version);
+            }
             Err(error) => {
-                return response::rejection_reply(&body_rejection(error, head, bytes_max), version);
+                return response::rejection_reply(&body_rejection(error, bytes_max), version);
             }
         };
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
@@ -587,17 +591,13 @@ fn unsupported(reason: &'static str) -> CallError {
     CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, reason)
 }
 
-fn body_rejection(error: BodyError, head: &Parts, bytes_max: usize) -> CallError {
-    let declared = header_str(head, header::CONTENT_LENGTH).and_then(|text| text.parse().ok());
+fn body_rejection(error: BodyError, bytes_max: usize) -> CallError {
     match error {
         BodyError::TooLong => {
             let text = format!("the request body exceeds {bytes_max} bytes");
             CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
         }
         BodyError::Incomplete => CallError::invalid("the request body is truncated"),
-        BodyError::OverBudget if declared.is_some_and(heap::is_request_too_large) => {
-            memory::rejection(RequestError::TooLarge)
-        }
         BodyError::OverBudget => CallError::busy(
             "not enough memory for the request body: too many concurrent requests, or the memory \
              budget is exhausted",

@@ -8,6 +8,7 @@ use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
 use nacre_testkit::auth_checks::{Node, call};
 use nacre_testkit::http::{get_json, request, send_ok};
 use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
+use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 use std::io::Read;
 
@@ -41,16 +42,21 @@ fn register_unhealthy(client: &Client, token: &str, (namespace, group): (&str, &
 }
 
 #[test]
-fn node_at_its_memory_limit_can_list_all_its_configs() {
+fn a_node_with_128_mib_lists_60_000_configs() {
     let limit = [(DATA_LIMIT, "134217728")];
     let server = Server::start_in(Directory::new("lists"), &["-D", "nacre.shards=1"], &limit);
-    let mut statuses = (0..200).map(|batch| publish_batch(&server, "", ("public", "g"), batch));
-    let batches = statuses.position(|status| status == 503).expect("the budget is exhausted");
-    assert!(batches >= 25, "{batches}");
+    for batch in 0..60 {
+        // Writes that await a checkpoint count against the budget, so a burst gets 503 for a moment.
+        until(&format!("batch {batch} is accepted"), || {
+            let status = publish_batch(&server, "", ("public", "g"), batch);
+            assert!(matches!(status, 200 | 503), "{status}");
+            status == 200
+        });
+    }
     let target = "/nacos/v3/console/cs/history/configs?namespaceId=public";
     let plain = send_ok(&server, "GET", target);
     assert_eq!(plain.header("transfer-encoding"), Some("chunked"));
-    assert_eq!(plain.data().as_array().map(Vec::len), Some(batches * 1_000));
+    assert_eq!(plain.data().as_array().map(Vec::len), Some(60_000));
     let compressed = request(&server, "GET", target).header("accept-encoding", "gzip").send_ok();
     let mut text = Vec::new();
     flate2::read::GzDecoder::new(&compressed.body[..]).read_to_end(&mut text).unwrap();
@@ -133,6 +139,12 @@ fn other_tenants_do_not_displace_problems_or_search_results() {
         (&json!(551), &json!("pay-1001"))
     );
     assert_eq!(page["pageItems"][50]["name"], "payments");
+
+    register_unhealthy(&client, &node.admin, ("never-created", "a"), "ledger");
+    for target in ["nacre/find?text=ledger", "nacre/find?text=ledger&namespaceId=never-created"] {
+        until(target, || get(target, &node.admin)["services"][0]["namespaceId"] == "never-created");
+        assert_eq!(get(target, &token)["services"], json!([]));
+    }
 }
 
 #[test]
@@ -176,16 +188,18 @@ fn long_lists_of_one_client_are_complete() {
 }
 
 #[test]
-fn an_event_filter_with_too_many_namespaces_is_rejected() {
+fn an_event_filter_with_too_many_entries_is_rejected() {
     let (server, path) = (Server::start(), "/nacre.events.v1.EventService/WatchEvents");
-    let watch = |count: usize| {
-        let namespaces = (0..count).map(|number| number.to_string()).collect();
+    let watch = |namespaces: usize, kinds: usize| {
+        let namespaces = (0..namespaces).map(|number| number.to_string()).collect();
+        let kinds = vec![1; kinds];
         let mut events: GrpcStream<WatchEventsResponse> =
             GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
-        events.send(&WatchEventsRequest { namespaces, ..Default::default() }).unwrap();
+        events.send(&WatchEventsRequest { namespaces, kinds, ..Default::default() }).unwrap();
         events
     };
-    assert!(!watch(256).next(WAIT).unwrap().resume.is_empty());
-    assert!(watch(257).status(WAIT).unwrap().starts_with("3 "));
-    until_metric(&server, r#"nacre_limit_reached_total{limit="event_filter"}"#, 1.0);
+    assert!(!watch(256, 256).next(WAIT).unwrap().resume.is_empty());
+    assert!(watch(257, 1).status(WAIT).unwrap().starts_with("3 namespaces has 257"));
+    assert!(watch(1, 257).status(WAIT).unwrap().starts_with("3 kinds has 257"));
+    until_metric(&server, r#"nacre_limit_reached_total{limit="event_filter"}"#, 2.0);
 }

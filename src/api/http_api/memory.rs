@@ -2,11 +2,13 @@
 
 use super::input::Input;
 use super::operation::{Operation, Pending};
+use super::request::header_str;
 use super::route::Route;
 use super::unsent::{UnsentBytes, exhausted};
 use super::{Api, CallError, Outcome, Reply, response};
 use futures_lite::future::poll_once;
-use http::Method;
+use http::request::Parts;
+use http::{Method, header};
 use nacre_node::jobs;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
@@ -24,6 +26,12 @@ pub(super) fn rejection(error: RequestError) -> CallError {
             CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, error.to_string())
         }
     }
+}
+
+/// Whether the declared size of a request's body exceeds the budget even of an idle node.
+pub(super) fn can_never_fit(head: &Parts) -> bool {
+    let declared = header_str(head, header::CONTENT_LENGTH).and_then(|text| text.parse().ok());
+    declared.is_some_and(heap::is_request_too_large)
 }
 
 /// Rejects a parameter with so many elements that parsing them would hold the core. `instances` is

@@ -20,7 +20,7 @@ use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
-use nacre_shards::response::naming::failure_as;
+use nacre_shards::response::naming::{failure_as, typed_error};
 use nacre_transport::grpc::{self, Outcome};
 
 impl CoreState {
@@ -45,7 +45,11 @@ impl CoreState {
             }
             Effect::Reply { conn, stream, body, .. } if body.json.len() > RESPONSE_BYTES_MAX => {
                 let text = self.reject_response(body.json.len());
-                let body = failure_as(body.kind, Code::ServerError.number(), &text);
+                let code = Code::ServerError.number();
+                let body = match Kind::ALL.iter().find(|kind| kind.response_kind() == body.kind) {
+                    Some(kind) => typed_error(*kind, code, &text),
+                    None => failure_as(body.kind, code, &text),
+                };
                 // The delay slows down SDKs, which query a changed config until they have it.
                 let delay_ms = REJECTION_DELAY_MS;
                 self.run_effect(sends, Effect::Reply { conn, stream, body, delay_ms });
