@@ -81,7 +81,7 @@ use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::check::{self, Params};
 use nacre_shards::naming::view::{Filter, View};
-use nacre_transport::http1::body::{self, BodyBudget, BodyError};
+use nacre_transport::http1::body::{self, BodyBudget, BodyError, BufferedBody};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
 use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCode};
@@ -297,16 +297,9 @@ impl Api {
             return limited;
         }
         let version = route.version();
-        let bytes_max = route.operation.body_bytes_max;
-        let buffered = match body::read_budgeted(incoming, bytes_max, &self.body_budget).await {
+        let buffered = match self.read_body(head, incoming, route.operation.body_bytes_max).await {
             Ok(buffered) => buffered,
-            Err(BodyError::OverBudget) if memory::can_never_fit(head) => {
-                let error = memory::rejection(RequestError::TooLarge);
-                return response::rejection_reply(&error, version);
-            }
-            Err(error) => {
-                return response::rejection_reply(&body_rejection(error, bytes_max), version);
-            }
+            Err(rejection) => return response::rejection_reply(&rejection, version),
         };
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
@@ -352,6 +345,21 @@ impl Api {
             return denied;
         }
         self.execute(route, &input, audited).await
+    }
+
+    async fn read_body(
+        &self,
+        head: &Parts,
+        incoming: Incoming,
+        bytes_max: usize,
+    ) -> Result<BufferedBody, CallError> {
+        let body = body::read_budgeted(incoming, bytes_max, &self.body_budget).await;
+        body.map_err(|error| match error {
+            BodyError::OverBudget if memory::can_never_fit(head) => {
+                memory::rejection(RequestError::TooLarge)
+            }
+            error => body_rejection(error, bytes_max),
+        })
     }
 
     async fn execute(

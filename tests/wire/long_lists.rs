@@ -46,7 +46,7 @@ fn a_node_with_128_mib_lists_60_000_configs() {
     let limit = [(DATA_LIMIT, "134217728")];
     let server = Server::start_in(Directory::new("lists"), &["-D", "nacre.shards=1"], &limit);
     for batch in 0..60 {
-        // Writes that await a checkpoint count against the budget, so a burst gets 503 for a moment.
+        // Writes that await a checkpoint count against the budget, so a burst may get 503.
         until(&format!("batch {batch} is accepted"), || {
             let status = publish_batch(&server, "", ("public", "g"), batch);
             assert!(matches!(status, 200 | 503), "{status}");
