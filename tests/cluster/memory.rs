@@ -2,6 +2,7 @@
 
 use nacre_testkit::http::metric;
 use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::DATA_LIMIT;
 use nacre_testkit::wait::until;
 use serde_json::json;
 
@@ -9,21 +10,23 @@ use serde_json::json;
 fn writes_through_a_large_member_are_limited_by_the_smallest() {
     let mut nodes = Nodes::start(3);
     nodes.nodes[2].kill();
-    nodes.nodes[2].add_arguments(&["-D", "nacre.memory.limit=64MiB"]);
+    // The shards reserve about half of the memory that the kernel allows.
+    nodes.nodes[2].add_variable(DATA_LIMIT, "268435456");
+    nodes.nodes[2].add_arguments(&["-D", "nacre.shards=16"]);
     nodes.nodes[2].start_again();
     until("the limit is known to the others", || {
         let limit = metric(&nodes.nodes[0], "nacre_memory_state_limit_bytes");
-        limit.is_some_and(|bytes| bytes <= f64::from(32 << 20))
+        limit.is_some_and(|bytes| bytes <= f64::from(128 << 20))
     });
     until("writes are accepted", || nodes.publish(0, "first", "x"));
     let (client, content) = (nodes.client(0), "x".repeat(500_000));
-    let rejection = (0..100).find_map(|number| {
+    let rejection = (0..300).find_map(|number| {
         let body = json!({"dataId": format!("d{number}"), "group": "g", "content": content});
         let response = client.call_raw("ConfigPublishRequest", body.to_string().as_bytes(), &[]);
         let message = response.unwrap().json().unwrap();
         message["message"].as_str().map(|message| (number, message.to_owned()))
     });
-    let (stored, message) = rejection.expect("50 MB do not fit");
+    let (stored, message) = rejection.expect("150 MB do not fit");
     assert!(stored >= 10 && message.contains("memory budget"), "{stored}: {message}");
     let last = format!("d{}", stored - 1);
     until("the small member has applied everything", || {

@@ -4,8 +4,8 @@ use crate::wire::auth::{AuthServer, FORBIDDEN, grpc};
 use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
 use crate::wire::tool::{data, tool, tool_with};
+use nacre_api::http_api::consul;
 use nacre_api::http_api::route::{Action, Label, Route};
-use nacre_api::http_api::rows;
 use nacre_client::Profile;
 use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_proto::standard::Message;
@@ -99,7 +99,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let reader = auth.user("reader", "dev:*:*", "r");
     let mut records = Records::from_now(&auth.server);
     let (mut http, mut checked) = (RawConnection::connect(&auth.server), 0);
-    for (index, row) in rows().iter().enumerate() {
+    for (index, row) in rows_with_ai().iter().enumerate() {
         // Vary the client address, because a single one would hit the rate limit.
         let from = format!("192.0.2.{}", index % 200);
         for method in methods(row.verb) {
@@ -126,6 +126,19 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
         }
     }
     assert!(checked > 200, "{checked}");
+}
+
+#[test]
+fn every_consul_route_requires_credentials_and_records_denied_writes() {
+    let auth = AuthServer::start_with(&[&JSON_LOG[..], &crate::wire::consul::ENABLED].concat());
+    let mut records = Records::from_now(&auth.server);
+    for route in consul::routes() {
+        let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
+        assert_eq!(send(&auth.server, method, &path).status, 403, "{path}");
+        if writes(route, method) {
+            records.expect(&json!({"what": format!("PUT {}", route.path), "result": "denied"}));
+        }
+    }
 }
 
 #[test]

@@ -20,7 +20,6 @@ use crate::sim::server::Input;
 use bytes::Bytes;
 use nacre_proto::config as wire;
 use nacre_proto::request::Request;
-use nacre_proto::text::Pairs;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 

@@ -20,12 +20,11 @@ use nacre_shards::message::result::ErrorKind;
 const CONTENTS: [&str; 2] = ["content", "before"];
 
 pub(super) fn rejection(error: RequestError) -> CallError {
-    match error {
-        RequestError::Busy => CallError::busy(error.to_string()),
-        RequestError::TooLarge => {
-            CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, error.to_string())
-        }
-    }
+    let (reason, code) = match error {
+        RequestError::Busy => (ErrorKind::Busy, Code::OverThreshold),
+        RequestError::TooLarge => (ErrorKind::TooLarge, Code::ParameterValidateError),
+    };
+    CallError::new(reason, code, error.to_string())
 }
 
 /// Whether the declared size of a request's body exceeds the budget even of an idle node.

@@ -118,6 +118,11 @@ impl Server {
         self.wait();
     }
 
+    /// Sets an environment variable for the next starts.
+    pub fn add_variable(&mut self, name: &str, value: &str) {
+        self.environment.push((name.to_owned(), value.to_owned()));
+    }
+
     /// Adds arguments for the next starts.
     pub fn add_arguments(&mut self, more: &[&str]) {
         self.arguments.extend(more.iter().map(|text| (*text).to_owned()));

@@ -5,6 +5,7 @@ use super::grpc::{call_with, pointers, recorded, valid};
 use super::http::{Parameter, create_objects, parameters, request};
 use crate::wire::memory::limited_server_with;
 use crate::wire::support::*;
+use nacre_api::http_api::consul;
 use nacre_proto::standard::reflection::DESCRIPTORS;
 use nacre_testkit::auth_checks::{Node, PASSWORD};
 use nacre_testkit::http::raw::RawConnection;
@@ -29,7 +30,8 @@ const STRUCTURED: [&str; 6] =
 /// A node, and the tokens of a user without permission and of an administrator.
 fn limited_node() -> (Node, [String; 2]) {
     let arguments = Node::arguments();
-    let server = limited_server_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    let arguments = arguments.iter().map(String::as_str).chain(crate::wire::consul::ENABLED);
+    let server = limited_server_with(&arguments.collect::<Vec<_>>());
     let mut node = Node { server, admin: String::new() };
     node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
     node.admin = node.login("nacos", PASSWORD);
@@ -107,6 +109,36 @@ fn every_http_route_survives_its_largest_request() {
         }
     }
     assert!(requests > 150, "only {requests} operations were found");
+    assert_alive(&node);
+}
+
+#[test]
+fn every_consul_route_survives_its_largest_request() {
+    /// The longest request target that hyper accepts, less space for the path.
+    const QUERY_BYTES: usize = 65_000;
+    let (node, tokens) = limited_node();
+    for route in consul::routes() {
+        let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
+        let body = match method {
+            "PUT" => {
+                filled([r#"{"Tags":["#, r#""a","#, r#""a"]}"#], route.operation.body_bytes_max)
+            }
+            _ => String::new(),
+        };
+        let names = route.operation.parameters.iter().flat_map(|names| names.split(' '));
+        for name in names.map(|name| name.trim_end_matches(":b")).filter(|name| *name != "{}") {
+            let (start, repeated) = (format!("{name}="), format!("{name}=a&"));
+            for shape in [["", &*repeated, ""], [&*start, "a,", "a"]] {
+                let target = format!("{path}?{}", filled(shape, QUERY_BYTES));
+                for token in &tokens {
+                    let mut http = RawConnection::connect(&node.server);
+                    let lines = format!("x-consul-token: {token}\r\n");
+                    http.begin(method, &target, &lines, body.as_bytes());
+                    assert!(http.response().is_some(), "no response to {path} with {name}");
+                }
+            }
+        }
+    }
     assert_alive(&node);
 }
 
