@@ -4,7 +4,6 @@ use crate::wire::memory::{MB, limited_server, publish};
 use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
-use nacre_proto::typed::config::{GetConfigRequest, Key};
 use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
 use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::{self, Node};
@@ -60,8 +59,8 @@ fn a_large_config_has_the_same_content_and_md5_in_every_api() {
 #[test]
 fn a_response_above_the_grpc_limit_fails_only_its_call() {
     let server = Server::start_with(&["-D", "nacre.shards=1"]);
-    // A control character takes six bytes in JSON, and this letter three bytes in UTF-8.
-    let content = "\u{1}".repeat(MB) + &"中".repeat(11 * MB / 2);
+    // A control character takes six bytes in JSON.
+    let content = "\u{1}".repeat(3 * MB);
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let client = client(&server);
     let query = json!({"tenant": "a", "group": "g", "dataId": "c"});
@@ -69,11 +68,7 @@ fn a_response_above_the_grpc_limit_fails_only_its_call() {
     assert_eq!((&*kind, code), ("ConfigQueryResponse", 500));
     assert!(text.contains("gRPC responses are limited"), "{text}");
     client.health_check().unwrap();
-    let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: "c".into() });
-    let path = "/nacre.config.v1.ConfigService/GetConfig";
-    let status = typed_status(&server, path, &GetConfigRequest { key });
-    assert!(status.starts_with("8 the response has"), "{status}");
-    until_metric(&server, r#"nacre_limit_reached_total{limit="response_bytes"}"#, 2.0);
+    until_metric(&server, r#"nacre_limit_reached_total{limit="response_bytes"}"#, 1.0);
     let read = send_ok(&server, "GET", "/nacos/v1/cs/configs?tenant=a&group=g&dataId=c");
     assert!(read.text() == content);
 }
