@@ -114,8 +114,8 @@ fn downgrade_is_possible_only_until_the_version_rises() {
         until("the previous release accepts writes", || nodes.publish(0, "kept", "returned"));
         return;
     }
-    // The previous release must fail to start in both rounds: first with the version entry most
-    // likely only in the log, then with it in a checkpoint.
+    // The previous release must fail to start in both rounds: after a crash, and after a clean
+    // shutdown.
     for _ in 0..2 {
         restart(node, old.clone().into());
         assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));

@@ -362,6 +362,11 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
                 replies.push((responder, reply));
             }
             unsettled += commands.len();
+            if commands.iter().any(|command| Command::is_raise_version(command)) {
+                // An older binary exits at startup only if the checkpoint has the version. On
+                // failure the store keeps the error, and the records stay pending.
+                drop(self.applied.checkpoint_now().await);
+            }
             if commands.iter().any(|command| Command::is_check_state(command)) {
                 self.applied.settle(&mut replies);
                 Applied::start_digest(&self.applied, entry.log_id.index()).await;

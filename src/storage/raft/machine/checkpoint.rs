@@ -30,12 +30,13 @@ pub(super) struct Changes {
     membership: StoredMembership,
 }
 
+/// A record's map entry with its spare capacity, and the spare capacity of its buffers. For a small
+/// config this is more than the record itself.
+const RECORD_OVERHEAD_BYTES: usize = 256;
+
 /// The memory of a pending record.
 fn record_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
-    /// The map's entry with its spare capacity, and the spare capacity of the buffers. For a small
-    /// config this is more than the record itself.
-    const OVERHEAD_BYTES: usize = 256;
-    OVERHEAD_BYTES + key_bytes + value.map_or(0, Bytes::len)
+    RECORD_OVERHEAD_BYTES + key_bytes + value.map_or(0, Bytes::len)
 }
 
 impl PendingRecords {
@@ -210,7 +211,7 @@ mod tests {
     fn later_records_replace_earlier_ones() {
         let mut pending = PendingRecords::default();
         pending.add(&mut vec![record("a", Some("1")), record("a", Some("22")), record("b", None)]);
-        assert_eq!(pending.bytes, 4);
+        assert_eq!(pending.bytes, 4 + 2 * RECORD_OVERHEAD_BYTES);
         let (mut records, _) = pending.take();
         records.sort_by(|a, b| a.key.cmp(&b.key));
         assert_eq!(records, [record("a", Some("22")), record("b", None)]);
@@ -222,7 +223,7 @@ mod tests {
         let mut pending = PendingRecords::default();
         pending.add(&mut vec![record("a", Some("new"))]);
         pending.requeue(vec![record("a", Some("old")), record("b", Some("kept"))], 2);
-        assert_eq!((pending.bytes, pending.commands), (9, 2));
+        assert_eq!((pending.bytes, pending.commands), (9 + 2 * RECORD_OVERHEAD_BYTES, 2));
         let (mut records, _) = pending.take();
         records.sort_by(|a, b| a.key.cmp(&b.key));
         assert_eq!(records, [record("a", Some("new")), record("b", Some("kept"))]);
