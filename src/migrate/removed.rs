@@ -59,7 +59,7 @@ fn delete_one(target: &Server, item: &Item) -> Result<(), HttpError> {
     match item {
         Item::Config(name) => target.remove_config(name),
         Item::Beta(name) => target.stop_beta(name),
-        Item::Instance(name, key) => target.deregister(name, key, false),
+        Item::Instance(name, key) => target.deregister(name, key),
         Item::Permission(role, resource, action) => request(
             "/v3/auth/permission",
             &[("role", role), ("resource", resource), ("action", action)],

@@ -407,14 +407,19 @@ impl Server {
         self.change_instance(Method::Post, &pairs)
     }
 
-    pub fn deregister(
-        &self,
-        name: &ServiceName,
-        key: &InstanceKey,
-        ephemeral: bool,
-    ) -> Result<(), HttpError> {
+    /// Deregisters a persistent instance.
+    pub fn deregister(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());
-        let pairs = self.instance_params(name, &grouped, key, &port, ephemeral);
+        let pairs = self.instance_params(name, &grouped, key, &port, false);
+        self.change_instance(Method::Delete, &pairs)
+    }
+
+    /// Deregisters a mirror. nacre keeps the instance if a client has registered it since; Nacos
+    /// ignores that condition.
+    pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
+        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let mut pairs = self.instance_params(name, &grouped, key, &port, true);
+        pairs.push(("mirrorOnly", "true"));
         self.change_instance(Method::Delete, &pairs)
     }
 

@@ -2,7 +2,7 @@
 //! persistent instances.
 
 use crate::moving::process::{Bridge, Proxy};
-use crate::moving::support::{data, delete, get, import, output, post, put, request, until};
+use crate::moving::support::{WAIT, data, delete, get, import, output, post, put, request, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -96,6 +96,55 @@ fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
     assert_eq!(state(&new, 2), json!([false, true, 1.0]));
 }
 
+/// Moves a client from the new to the old server while a request of the bridge is in flight.
+/// `trigger` causes that request.
+fn check_switch_during(request: &'static str, trigger: fn(&Server)) {
+    let (old, new) = (Server::start(), Server::start());
+    post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    let proxy = Proxy::new(&old);
+    let _bridge = Bridge::start(&proxy.address(), &new);
+    until("there is a copy", || is_copy(&instance(&old, 1)));
+    let held = proxy.hold(request);
+    trigger(&new);
+    let handle = held.recv_timeout(WAIT).expect("the bridge's request");
+    delete(&new, INSTANCE, &instance_params("1", &[]));
+    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
+    drop(handle);
+    until("it is copied the other way", || state(&new, 1) == json!([true, true, 7.0]));
+    assert_eq!(state(&old, 1), json!([false, true, 7.0]));
+}
+
+#[test]
+fn removing_a_copy_keeps_a_client_that_has_just_registered() {
+    check_switch_during("DELETE /nacos/v3/client/ns/instance", |new| {
+        delete(new, INSTANCE, &instance_params("1", &[]));
+    });
+}
+
+#[test]
+fn updating_a_copy_keeps_a_client_that_has_just_registered() {
+    // The copy has just been registered, so this request precedes its first heartbeat.
+    check_switch_during("POST /nacos/v3/client/ns/instance", |new| {
+        post(new, INSTANCE, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
+    });
+}
+
+#[test]
+fn a_copy_on_nacos_expires_without_a_deregistration() {
+    let (old, new) = (Server::start(), Server::start());
+    post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    let proxy = Proxy::as_2_x(&old);
+    let _bridge = Bridge::start(&proxy.address(), &new);
+    until("there is a copy", || is_copy(&instance(&old, 1)));
+    let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
+    delete(&new, INSTANCE, &instance_params("1", &[]));
+    let waited = until("the copy is gone", || {
+        assert!(held.try_recv().is_err(), "a deregistration could remove a client's instance");
+        instance(&old, 1).is_null()
+    });
+    assert!(waited.as_secs() < 30, "{waited:?}");
+}
+
 #[test]
 fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
     let (old, new) = (Server::start(), Server::start());
@@ -107,7 +156,6 @@ fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
     bridge.kill();
     delete(&new, INSTANCE, &instance_params("2", &[]));
     bridge.start_again();
-    // The copy would expire by itself after 60 s; the bridge must remove it sooner.
     let waited = until("the copy is gone", || instance(&old, 2).is_null());
     assert!(waited.as_secs() < 45 && instance(&old, 1)["healthy"] == true, "{waited:?}");
 }

@@ -7,8 +7,9 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
 
 /// `nacre bridge` with the default state directory, below the new server's home.
 pub fn command(old: &str, new: &Server, more: &[&str]) -> Command {
@@ -111,7 +112,11 @@ impl Drop for Bridge {
 pub struct Proxy {
     port: u16,
     pub target_port: Arc<AtomicU16>,
+    hold: Arc<Hold>,
 }
+
+/// The start of the next request to hold, and where to send its release handle.
+type Hold = Mutex<Option<(&'static str, SyncSender<SyncSender<()>>)>>;
 
 /// Same-length byte replacements that the proxy applies in both directions.
 type Replacements = &'static [(&'static [u8], &'static [u8])];
@@ -133,18 +138,27 @@ impl Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let target_port = Arc::new(AtomicU16::new(server.http_port()));
-        let target = target_port.clone();
+        let hold = Arc::<Hold>::default();
+        let (target, shared) = (target_port.clone(), hold.clone());
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let port = target.load(Ordering::Relaxed);
                 let Ok(server) = TcpStream::connect(("127.0.0.1", port)) else { continue };
                 let back = (server.try_clone(), client.try_clone());
-                std::thread::spawn(move || forward(client, server, replacements));
+                let hold = shared.clone();
+                std::thread::spawn(move || forward(client, server, replacements, &hold));
                 let (server, client) = (back.0.expect("clone"), back.1.expect("clone"));
-                std::thread::spawn(move || forward(server, client, replacements));
+                std::thread::spawn(move || forward(server, client, replacements, &Hold::default()));
             }
         });
-        Self { port, target_port }
+        Self { port, target_port, hold }
+    }
+
+    /// Holds the next request that begins with `start`, until the received handle is dropped.
+    pub fn hold(&self, start: &'static str) -> Receiver<SyncSender<()>> {
+        let (sender, receiver) = sync_channel(1);
+        *self.hold.lock().expect("not poisoned") = Some((start, sender));
+        receiver
     }
 
     pub fn address(&self) -> String {
@@ -152,10 +166,17 @@ impl Proxy {
     }
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, replacements: Replacements) {
+fn forward(mut from: TcpStream, mut to: TcpStream, replacements: Replacements, hold: &Hold) {
     let mut bytes = vec![0; 65_536];
     to.set_nodelay(true).expect("no delay");
     while let Ok(read @ 1..) = from.read(&mut bytes) {
+        let is_held = |it: &mut (&str, _)| bytes[..read].starts_with(it.0.as_bytes());
+        let held = hold.lock().expect("not poisoned").take_if(is_held);
+        if let Some((_, test)) = held {
+            let (handle, released) = sync_channel(0);
+            test.send(handle).expect("the test is waiting");
+            released.recv().expect_err("the handle is only dropped");
+        }
         for (before, after) in replacements {
             if let Some(at) = bytes[..read].windows(before.len()).position(|part| part == *before) {
                 bytes[at..at + after.len()].copy_from_slice(after);

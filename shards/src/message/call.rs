@@ -100,6 +100,11 @@ pub enum Call {
         address: Address,
         ephemeral: bool,
     },
+    /// Deregister an ephemeral instance only if it is a mirror of `nacre bridge`.
+    DeregisterMirror {
+        name: Name,
+        address: Address,
+    },
     /// Change an instance as an administrator.
     Edit {
         name: Name,

@@ -27,6 +27,10 @@ pub enum CheckedCall {
         service: ServiceKey,
         address: InstanceAddr,
     },
+    DeregisterMirror {
+        service: ServiceKey,
+        address: InstanceAddr,
+    },
     Edit {
         service: ServiceKey,
         address: InstanceAddr,
@@ -115,6 +119,7 @@ impl CheckedCall {
             | CheckedCall::InstanceRefs { service, .. }
             | CheckedCall::SetHealth { service, .. }
             | CheckedCall::Deregister { service, .. }
+            | CheckedCall::DeregisterMirror { service, .. }
             | CheckedCall::Edit { service, .. }
             | CheckedCall::Detail { service, .. }
             | CheckedCall::Heartbeat { service, .. }

@@ -28,12 +28,14 @@ impl OwnerState {
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
         let outcome = match call {
             CheckedCall::Register { service, host, timeouts } => {
-                let registration =
-                    heartbeats.new_registration(cx, &service, host.ip(), host.port());
-                heartbeats.register(cx, retention, &service, (host, timeouts), registration, via)
+                heartbeats.api_register(cx, retention, &service, (host, timeouts), via)
             }
             CheckedCall::Deregister { service, address } => {
                 heartbeats.api_deregister(cx, &service, &address);
+                Ok(CallResult::Done)
+            }
+            CheckedCall::DeregisterMirror { service, address } => {
+                heartbeats.api_deregister_mirror(cx, &service, &address);
                 Ok(CallResult::Done)
             }
             CheckedCall::Edit { service, address, edit, mode } => {

@@ -14,9 +14,9 @@ use nacre_proto::code::Code;
 pub fn client_of(call: &CheckedCall) -> Option<(&str, i32)> {
     match call {
         CheckedCall::Register { host, .. } => Some((host.ip(), host.port())),
-        CheckedCall::Deregister { address, .. } | CheckedCall::Heartbeat { address, .. } => {
-            Some((&address.ip, address.port))
-        }
+        CheckedCall::Deregister { address, .. }
+        | CheckedCall::DeregisterMirror { address, .. }
+        | CheckedCall::Heartbeat { address, .. } => Some((&address.ip, address.port)),
         _ => None,
     }
 }
@@ -24,6 +24,8 @@ pub fn client_of(call: &CheckedCall) -> Option<(&str, i32)> {
 const REGISTER: u8 = 1;
 const DEREGISTER: u8 = 2;
 const HEARTBEAT: u8 = 3;
+/// Older nodes reject this call, and the mirror expires instead.
+const DEREGISTER_MIRROR: u8 = 4;
 
 /// Encodes a call for which [`client_of`] returns a client.
 pub fn encode(call: &CheckedCall) -> Vec<u8> {
@@ -35,6 +37,10 @@ pub fn encode(call: &CheckedCall) -> Vec<u8> {
         }
         CheckedCall::Deregister { service, address } => {
             put_header(&mut writer, DEREGISTER, service);
+            put_address(&mut writer, address);
+        }
+        CheckedCall::DeregisterMirror { service, address } => {
+            put_header(&mut writer, DEREGISTER_MIRROR, service);
             put_address(&mut writer, address);
         }
         CheckedCall::Heartbeat { service, address, register } => {
@@ -61,6 +67,9 @@ pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
             CheckedCall::Register { service, host, timeouts }
         }
         DEREGISTER => CheckedCall::Deregister { service, address: take_address(&mut reader)? },
+        DEREGISTER_MIRROR => {
+            CheckedCall::DeregisterMirror { service, address: take_address(&mut reader)? }
+        }
         HEARTBEAT => {
             let address = take_address(&mut reader)?;
             let has_host = reader.u8()? != 0;
@@ -169,6 +178,7 @@ mod tests {
         let register = |host: &Host| Some((host.clone(), HeartbeatTimes::DEFAULT));
         vec![
             CheckedCall::Deregister { service: service.clone(), address: address.clone() },
+            CheckedCall::DeregisterMirror { service: service.clone(), address: address.clone() },
             CheckedCall::Heartbeat {
                 service: service.clone(),
                 address: address.clone(),

@@ -54,6 +54,24 @@ impl Heartbeats {
         (self.timed_out, self.expired)
     }
 
+    /// Registers an instance. A mirror does not replace a client's own registration.
+    pub fn api_register(
+        &mut self,
+        cx: &mut Context<'_>,
+        retention: &mut Retention,
+        key: &ServiceKey,
+        (host, timeouts): (Host, HeartbeatTimes),
+        via: Route,
+    ) -> Outcome {
+        let (ip, port) = (host.ip(), host.port());
+        if host.is_mirror() && self.registered(cx, key, ip, port).is_some_and(|it| !it.is_mirror())
+        {
+            return Ok(CallResult::Done);
+        }
+        let registration = self.new_registration(cx, key, ip, port);
+        self.register(cx, retention, key, (host, timeouts), registration, via)
+    }
+
     pub fn register(
         &mut self,
         cx: &mut Context<'_>,
@@ -172,6 +190,37 @@ impl Heartbeats {
             distro.send_tombstone(key, &address.ip, address.port, end);
             self.apply_tombstone(cx, key, (&address.ip, address.port), end);
         }
+    }
+
+    /// Removes this node's registration of an address if it is a mirror. The tombstone covers only
+    /// that registration, so a later one on another node stays.
+    pub fn api_deregister_mirror(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        address: &InstanceAddr,
+    ) {
+        if self.registered(cx, key, &address.ip, address.port).is_some_and(Host::is_mirror)
+            && let Some((id, at)) = self.find_heartbeat(cx, key, address)
+        {
+            let publisher = self.table.publisher(at);
+            self.table.remove(at);
+            self.send_tombstone(cx, id, publisher);
+            cx.take(id, publisher, Cause::Request);
+        }
+    }
+
+    /// The instance at an address as it was registered on this node, without any override.
+    fn registered<'a>(
+        &self,
+        cx: &'a Context<'_>,
+        key: &ServiceKey,
+        ip: &str,
+        port: i32,
+    ) -> Option<&'a Host> {
+        let id = cx.services.find(key)?;
+        let publisher = self.table.publisher(self.table.find(id, ip, port)?);
+        cx.services.peek(id)?.publishers.get(publisher)?.hosts().first()
     }
 
     fn find_heartbeat(

@@ -57,6 +57,10 @@ pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, 
             }
             Ok(CheckedCall::Deregister { service, address })
         }
+        Call::DeregisterMirror { name, address } => {
+            let (service, address) = checked_address(&name, address, rules)?;
+            Ok(CheckedCall::DeregisterMirror { service, address })
+        }
         Call::Edit { name, address, edit, mode } => checked_edit(&name, address, edit, mode, rules),
         Call::Detail { name, mut address } => {
             address.cluster = cluster_or_default(&address.cluster).to_owned();

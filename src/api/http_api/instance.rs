@@ -55,7 +55,11 @@ fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError
 pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let ephemeral = is_ephemeral(api, input)?;
-    api.call_write(Call::Deregister { name, address, ephemeral }).await?;
+    let call = match input.flag("mirrorOnly")? {
+        Some(true) => Call::DeregisterMirror { name, address },
+        _ => Call::Deregister { name, address, ephemeral },
+    };
+    api.call_write(call).await?;
     Ok(response::done(input.version))
 }
 

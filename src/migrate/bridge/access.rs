@@ -151,7 +151,7 @@ pub fn write(
             target.replace_persistent(name, instance, is_forced)
         }
         (Item::Instance(name, key), None) => {
-            target.deregister(name, key, false)?;
+            target.deregister(name, key)?;
             target.poll_persistent(name, key, &|it| it.is_none()).map(drop)
         }
         _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),

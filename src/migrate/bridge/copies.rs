@@ -2,16 +2,24 @@
 //! the other server.
 //!
 //! A copy has [`MARK`] in its metadata, by which a restarted bridge recognises it.
+//!
+//! A copy and an HTTP client at the same address share one entry on the server, and the client may
+//! register at any time. So a copy is deregistered only where the server checks the mark in the same
+//! step. Elsewhere it gets no more heartbeats, and expires.
 
 use crate::services::{Instance, InstanceKey};
 use std::collections::{HashMap, HashSet};
 
 /// The metadata key of a copy. Its value is the side on which the copy was made.
-pub const MARK: &str = "nacre.bridge";
+pub const MARK: &str = nacre_shards::naming::host::MIRROR_MARK;
 
 /// Metadata that keeps a copy alive without heartbeats for long enough to restart the bridge.
+/// Nacos checks every 5 s, so the copy is gone within [`EXPIRED_MS`].
 const TTL: [(&str, &str); 2] =
-    [("preserved.heart.beat.timeout", "30000"), ("preserved.ip.delete.timeout", "60000")];
+    [("preserved.heart.beat.timeout", "24000"), ("preserved.ip.delete.timeout", "24000")];
+
+/// A copy that is still served this long after its last heartbeat is not going to expire.
+const EXPIRED_MS: u64 = 30_000;
 
 /// The metadata keys that the bridge adds to a copy.
 pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
@@ -19,7 +27,7 @@ pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
 /// An unhealthy copy gets no heartbeats, so it is registered again before it would expire.
-const UNHEALTHY_REFRESH_MS: u64 = 20_000;
+const UNHEALTHY_REFRESH_MS: u64 = 10_000;
 
 /// How long a server's list may lag behind a write.
 const LIST_LAG_MS: u64 = 1_500;
@@ -147,6 +155,17 @@ impl CopyRecord {
         }
     }
 
+    /// Whether [`CopyStep::Remove`] may be sent. Without `checks_mark`, that is only the case if the
+    /// copy has failed to expire: the server has expiry turned off, or a client sends heartbeats for
+    /// it, and registers its own values once the copy is gone.
+    pub fn may_be_removed(&self, checks_mark: bool, now_ms: u64) -> bool {
+        self.form != CopyForm::Unmarked && (checks_mark || self.is_overdue(now_ms))
+    }
+
+    fn is_overdue(&self, now_ms: u64) -> bool {
+        now_ms >= self.since_ms.max(self.heartbeat_ms) + EXPIRED_MS
+    }
+
     fn is_listed_by(&self, now_ms: u64) -> bool {
         now_ms >= self.since_ms + LIST_LAG_MS
     }
@@ -172,8 +191,12 @@ pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
     let listed = by_address(list);
     for (address, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
         record.is_new &= !listed.get(address).is_some_and(|it| has_same_state(it, &record.copy));
-        // The client has replaced the copy, or the server has lost it.
-        if !listed.contains_key(address) && record.is_listed_by(now_ms) {
+        // Without a mark, only its heartbeats show that a client has replaced the copy.
+        let is_clients = |it: &&Instance| {
+            record.form == CopyForm::Unmarked && it.healthy && record.is_overdue(now_ms)
+        };
+        // The client has replaced the copy, or the copy has expired or was lost.
+        if listed.get(address).is_none_or(is_clients) && record.is_listed_by(now_ms) {
             (record.phase, record.since_ms) = (Phase::Removed, now_ms);
         }
     }
@@ -190,11 +213,6 @@ pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_m
     }
 }
 
-/// The addresses of the instances that are not mirrors.
-pub fn client_addresses(list: &[Instance]) -> HashSet<InstanceKey> {
-    list.iter().filter(|it| !is_copy(it)).map(Instance::key).collect()
-}
-
 /// Plans the steps that leave the server with a copy of each original and no other copies.
 pub fn steps<'a>(
     originals: impl Iterator<Item = &'a Instance>,
@@ -203,7 +221,7 @@ pub fn steps<'a>(
     side: &str,
     now_ms: u64,
 ) -> Vec<CopyStep> {
-    let others = client_addresses(listed);
+    let others: HashSet<_> = listed.iter().filter(|it| !is_copy(it)).map(Instance::key).collect();
     let mut copies = by_address(listed);
     let mut steps = Vec::new();
     // A client that is on both sides needs no copy.

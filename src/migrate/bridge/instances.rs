@@ -26,8 +26,7 @@ use std::sync::Arc;
 const REREGISTER_MS: u64 = 120_000;
 
 /// How long a copy adopted from an earlier bridge run is kept without its original, whose server
-/// may just have restarted. The copy gets no heartbeats meanwhile, so it turns unhealthy after 30 s
-/// in total.
+/// may just have restarted. The copy gets no heartbeats meanwhile, so it may expire sooner.
 const ADOPTED_MS: u64 = 15_000;
 
 /// Nacos reports that it is up before it has applied its Raft log. For this long, a persistent
@@ -453,7 +452,11 @@ impl<'a> InstanceMirror<'a> {
         if self.is_read_only {
             return (changes, 0);
         }
-        self.drop_outdated(&mut steps, now_ms);
+        steps.retain(|(to, name, step)| {
+            let (CopyStep::Remove(copy), server) = (step, &self.servers[*to]) else { return true };
+            let record = server.records.get(*name).and_then(|it| it.get(&copy.key()));
+            record.is_some_and(|it| it.may_be_removed(server.side.is_nacre(), now_ms))
+        });
         let servers = &self.servers;
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
             execute([servers[1 - *to].side, servers[*to].side], SIDE_NAMES[*to], name, step)
@@ -473,49 +476,6 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         (changes, rejected)
-    }
-
-    /// Reads the affected services again, and drops the steps for addresses at which a client has
-    /// registered since the round began. An HTTP client and a mirror share one entry, so such a
-    /// step would replace or remove the client's instance.
-    fn drop_outdated(&mut self, steps: &mut Vec<(usize, &ServiceName, CopyStep)>, now_ms: u64) {
-        let replaces =
-            |step: &CopyStep| matches!(step, CopyStep::Register { .. } | CopyStep::Remove(_));
-        let affected = steps.iter().filter(|(.., step)| replaces(step));
-        let affected: BTreeSet<_> = affected.map(|(to, name, _)| (*to, *name)).collect();
-        let affected = Vec::from_iter(affected);
-        let servers = &self.servers;
-        let lists =
-            parallel::each(&affected, self.jobs, |(to, name)| servers[*to].side.instances(name));
-        let mut addresses = HashMap::new();
-        for ((to, name), list) in affected.into_iter().zip(lists) {
-            let mut list = match list {
-                Ok(list) => list,
-                Err(error) if error.is_absent() => Vec::new(),
-                Err(error) => {
-                    self.failures
-                        .push(format!("service {name} on the {} server: {error}", SIDE_NAMES[to]));
-                    continue;
-                }
-            };
-            if let Some(records) = servers[to].records.get(name) {
-                copies::mark_unmarked(&mut list, records, SIDE_NAMES[to], now_ms);
-            }
-            let mirrors = list.iter().filter(|it| is_copy(it)).map(Instance::key);
-            addresses.insert(
-                (to, name),
-                (copies::client_addresses(&list), mirrors.collect::<HashSet<_>>()),
-            );
-        }
-        steps.retain(|(to, name, step)| match (step, addresses.get(&(*to, *name))) {
-            (CopyStep::Register { original, .. }, Some((clients, _))) => {
-                !clients.contains(&original.key())
-            }
-            // A gRPC client's entry is separate from the mirror's, so the mirror can still be
-            // removed.
-            (CopyStep::Remove(mirror), Some((_, mirrors))) => mirrors.contains(&mirror.key()),
-            _ => !replaces(step),
-        });
     }
 }
 
@@ -547,7 +507,7 @@ fn execute(
         }
         CopyStep::Heartbeat(original) if side.heartbeat(name, &original.key())? => Ok(None),
         CopyStep::Heartbeat(original) => register(original),
-        CopyStep::Remove(copy) => side.deregister(name, &copy.key(), true).map(|()| None),
+        CopyStep::Remove(copy) => side.remove_mirror(name, &copy.key()).map(|()| None),
         // On nacre, overrides were already copied while the client was registered there.
         CopyStep::Inherit(_) if side.is_nacre() => Ok(None),
         CopyStep::Inherit(copy) => {

@@ -33,7 +33,7 @@ pub static OPERATIONS: &[Operation] = &[
         .histogram(HttpRequest::Deregister)
         .effect(Effect::MaybeDurable)
         .v1_format(Format::Text)
-        .takes(&[ADDRESS, "ephemeral:b"])
+        .takes(&[ADDRESS, "ephemeral:b mirrorOnly:b"])
         .legacy(Delete, "/v1/ns/instance", Open, WRITE)
         .legacy(Delete, "/v2/ns/instance", Admin, WRITE)
         .route(Delete, "/v3/client/ns/instance", WRITE)

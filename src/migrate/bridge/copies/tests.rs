@@ -56,6 +56,36 @@ fn copy_is_registered_renewed_and_removed() {
 }
 
 #[test]
+fn an_unconditional_removal_waits_until_the_copy_has_failed_to_expire() {
+    let (one, records) = (instance(1), &mut Records::new());
+    round(records, &[&one], &[], 0);
+    round(records, &[&one], &[full(&one)], HEARTBEAT_INTERVAL_MS);
+    let (record, overdue_ms) = (&records[&one.key()], HEARTBEAT_INTERVAL_MS + EXPIRED_MS);
+    assert!(record.may_be_removed(true, HEARTBEAT_INTERVAL_MS));
+    assert_eq!(
+        [overdue_ms - 1, overdue_ms].map(|ms| record.may_be_removed(false, ms)),
+        [false, true]
+    );
+}
+
+#[test]
+fn an_unmarked_copy_is_never_removed_and_is_a_clients_if_it_stays_healthy() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let [step] = register(&one, false);
+    record(records, step, Some(CopyForm::Unmarked), "new", 0);
+    assert!(!records[&one.key()].may_be_removed(true, EXPIRED_MS));
+    let mut is_mirror = |healthy, now_ms| {
+        let mut listed = [Instance { healthy, ..instance(1) }];
+        mark_unmarked(&mut listed, records, "new", now_ms);
+        prune_records(&listed, records, now_ms);
+        is_copy(&listed[0])
+    };
+    assert!(is_mirror(true, EXPIRED_MS - 1) && is_mirror(false, EXPIRED_MS));
+    assert!(is_mirror(true, 2 * EXPIRED_MS));
+    assert!(!is_mirror(true, 2 * EXPIRED_MS + LIST_LAG_MS));
+}
+
+#[test]
 fn a_client_on_both_sides_has_no_copy() {
     let (one, records) = (instance(1), &mut Records::new());
     round(records, &[&one], &[], 0);
@@ -130,7 +160,7 @@ fn the_heartbeat_settings_of_a_client_do_not_apply_to_its_copy() {
     quick.metadata.insert("preserved.heart.beat.interval".to_owned(), "100".to_owned());
     quick.metadata.insert("preserved.heart.beat.timeout".to_owned(), "300".to_owned());
     let copy = full(&quick);
-    assert_eq!(copy.metadata["preserved.heart.beat.timeout"], "30000");
+    assert_eq!(copy.metadata["preserved.heart.beat.timeout"], "24000");
     assert!(!copy.metadata.contains_key("preserved.heart.beat.interval"));
     assert_eq!(original(&copy).metadata, instance(1).metadata);
 }

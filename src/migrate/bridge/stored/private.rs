@@ -32,7 +32,7 @@ impl StoredReconciler<'_> {
         {
             let replaced = json!(readings[at].content);
             self.directory.log_writes(&write_record("delete", SIDE_NAMES[at], item, &replaced))?;
-            match self.sides[at].deregister(name, key, false) {
+            match self.sides[at].deregister(name, key) {
                 Ok(()) => (digest, self.report.removed[at]) = (None, self.report.removed[at] + 1),
                 Err(error) => cause = Cause::Failure(error.to_string()),
             }
