@@ -50,6 +50,9 @@ pub trait ResourceType: 'static {
     /// The parameter that names a resource.
     const NAME_FIELD: &'static str;
     const DEFAULT_SCOPE: Scope = Scope::Public;
+    /// True if clients register in services that are named after the resource. These outlive it, so
+    /// the tombstone of a private resource keeps its scope, its owner and its name.
+    const HAS_ENDPOINTS: bool = false;
     /// True if contents can be megabytes in size and are typed structures rather than JSON trees.
     const IS_LARGE: bool = false;
 
@@ -165,7 +168,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     fn check_name_free(&self, record: &Record) -> Result<()> {
         let taken =
             || Error::forbidden(format!("the name {} belongs to another user", record.name));
-        (record.is_new() || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
+        let is_free = record.is_new() && !T::HAS_ENDPOINTS;
+        (is_free || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
     }
 
     /// All records by name, regardless of the caller's visibility. Unreadable ones are logged and
@@ -294,7 +298,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         if record.is_new() {
             return Ok(match foreign? {
                 Some(foreign) => {
-                    Record { namespace: record.namespace, revision: record.revision, ..foreign }
+                    let Record { namespace, revision, owner, scope, .. } = record;
+                    Record { namespace, revision, owner, scope, ..foreign }
                 }
                 None => record,
             });

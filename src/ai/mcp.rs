@@ -36,6 +36,7 @@ pub(crate) struct Mcp;
 impl ResourceType for Mcp {
     type Content = Content;
     const KIND: &'static str = "mcp";
+    const HAS_ENDPOINTS: bool = true;
     const PATH: &'static str = "/mcp";
     const NAME_FIELD: &'static str = "mcpName";
 

@@ -246,4 +246,14 @@ fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
         String::from_utf8_lossy(&push.body).contains("hidden::")
     };
     assert_eq!([&other, &owner].map(is_named), [false, true]);
+
+    // The instance on port 1 outlives the server.
+    owner.delete("/v3/admin/ai/mcp", &scope[..2]).data();
+    let lists =
+        |http: &Http| http.get("/v1/ns/instance/list", &service).text().contains("127.0.0.1");
+    assert_eq!([&other, &owner].map(lists), [false, true]);
+    assert_eq!(access(&other), [false; 4]);
+    assert_eq!(other.post("/v3/client/ai/mcp", &fields).status, 403, "the name is reserved");
+    owner.post("/v3/client/ai/mcp", &fields).data();
+    assert!(lists(&other), "a new server is public");
 }

@@ -114,7 +114,8 @@ fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
         .into_iter()
         .map(|(group, data_ids)| claim(ResourceKind::Config, &group, data_ids))
         .collect();
-    if kind == "mcp" && !claims.is_empty() {
+    // Endpoints may stay registered after their server is deleted, so a tombstone claims them too.
+    if kind == "mcp" {
         let services = DataIds::Pattern { prefix: format!("{name}::"), suffix: String::new() };
         claims.push(claim(ResourceKind::Naming, MCP_SERVICE_GROUP, services));
     }

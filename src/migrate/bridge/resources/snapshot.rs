@@ -223,9 +223,13 @@ impl<'a> Snapshot<'a> {
                 "it is private there, or has drafts or offline versions; change or delete it there",
             ));
         }
+        // The endpoints of a private MCP server may outlive it.
+        let is_guarded = id.starts_with("mcp.") && self.is_private(at, id);
+        let (owner, scope) =
+            if is_guarded { (record["owner"].take(), "PRIVATE") } else { (json!(""), "PUBLIC") };
         record = json!({
             "schemaVersion": 1, "revision": record["revision"].as_u64().unwrap_or(0) + 1,
-            "name": record["name"], "enabled": true, "owner": "", "scope": "PUBLIC",
+            "name": record["name"], "enabled": true, "owner": owner, "scope": scope,
             "description": "", "from": "", "bizTags": [], "labels": {}, "versions": [],
             "createTime": 0, "updateTime": 0,
         });
