@@ -71,7 +71,7 @@ pub enum Message<'a> {
         stream: u32,
         app: Option<&'a str>,
         tag: Option<&'a str>,
-        /// The authenticated user of a durable write.
+        /// The authenticated user of a durable write or a service list.
         author: Option<Box<str>>,
         request: Result<Option<Request<'a>>, String>,
     },

@@ -17,13 +17,14 @@ use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{Task, run_blocking, sleep, spawn, with_timeout};
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, Name};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::{Filter, View};
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -75,7 +76,7 @@ pub struct NameCache {
     metrics: Metrics,
     logged_ms: Cell<u64>,
     /// Set if the services of private MCP servers must not be resolved.
-    pub tables: OnceCell<Arc<Tables>>,
+    tables: Option<Arc<Tables>>,
 }
 
 impl NameCache {
@@ -84,9 +85,10 @@ impl NameCache {
         shard_client: ShardClient,
         epoch: Epoch,
         metrics: Metrics,
+        tables: Option<Arc<Tables>>,
     ) -> Self {
         let (names, logged_ms) = (RefCell::default(), Cell::new(0));
-        Self { names, settings, shard_client, epoch, metrics, logged_ms, tables: OnceCell::new() }
+        Self { names, settings, shard_client, epoch, metrics, logged_ms, tables }
     }
 
     #[cfg(test)]
@@ -224,8 +226,8 @@ impl NameCache {
         let name = Name { namespace, group, service };
         match self.shard_client.call(Call::FindByLabels { name }).await {
             CallResult::Services { mut services, .. } => {
-                if let Some(tables) = self.tables.get() {
-                    services.retain(|it| !tables.identities().load().is_private_service(it));
+                if let Some(tables) = &self.tables {
+                    services.retain(|it| !tables.identities().load().is_private(&for_service(it)));
                 }
                 Ok(services)
             }

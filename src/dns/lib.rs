@@ -29,6 +29,7 @@ use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
+use nacre_shards::config::table::Tables;
 use nacre_shards::health::policy::Network;
 use response_writer::{CLASS_IN, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter, TYPE_ANY};
 use std::cell::Cell;
@@ -105,11 +106,13 @@ pub struct Dns {
 }
 
 impl Dns {
+    /// With `tables`, the services of private MCP servers are omitted: DNS clients are anonymous.
     pub fn new(
         settings: DnsSettings,
         shard_client: ShardClient,
         (epoch, redo): (Epoch, RedoWindow),
         metrics: Metrics,
+        tables: Option<Arc<Tables>>,
     ) -> Self {
         let settings = Arc::new(settings);
         Self {
@@ -118,6 +121,7 @@ impl Dns {
                 shard_client,
                 epoch,
                 metrics.clone(),
+                tables,
             )),
             settings,
             epoch,
@@ -135,11 +139,6 @@ impl Dns {
     #[must_use]
     pub fn with_readiness(self, readiness: Readiness) -> Self {
         Self { readiness, ..self }
-    }
-
-    /// Omits the services of private MCP servers, because DNS clients are anonymous.
-    pub fn hide_private_services(&self, tables: Arc<nacre_shards::config::table::Tables>) {
-        self.cache.tables.get_or_init(|| tables);
     }
 
     /// An unpredictable random number.

@@ -33,7 +33,7 @@ fn dns(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
     let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
-    let dns = Rc::new(Dns::new(settings, shard_client.clone(), time, metrics));
+    let dns = Rc::new(Dns::new(settings, shard_client.clone(), time, metrics, None));
     (dns, shard_client)
 }
 

@@ -25,11 +25,9 @@ impl DnsSockets {
     pub fn serve(self, reactor: &Reactor, shared: &NodeContext) {
         let Some(settings) = shared.settings.dns.clone() else { return };
         let (core, time) = (&reactor.core_state, (shared.epoch, shared.redo.clone()));
-        let dns =
-            nacre_dns::Dns::new(settings, core.shard_client.clone(), time, core.metrics.clone());
-        if shared.policy.clients {
-            dns.hide_private_services(shared.tables.clone());
-        }
+        let tables = shared.policy.clients.then(|| shared.tables.clone());
+        let (shard_client, metrics) = (core.shard_client.clone(), core.metrics.clone());
+        let dns = nacre_dns::Dns::new(settings, shard_client, time, metrics, tables);
         self.0.serve(dns.with_readiness(shared.readiness.clone()).into());
     }
 }

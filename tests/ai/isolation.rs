@@ -247,6 +247,17 @@ fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
     };
     assert_eq!([&other, &owner].map(is_named), [false, true]);
 
+    // A list of the group's names is filtered before it is paged.
+    assert_eq!(other.post("/v1/ns/instance", &[&open[..], &[group]].concat()).status, 200);
+    let first = [namespace, group, ("pageNo", "1"), ("pageSize", "1")];
+    until("both are listed", || owner.get("/v2/ns/service/list", &first).data()["count"] == 2);
+    let names = other.get("/v2/ns/service/list", &first).data();
+    assert_eq!(names, json!({"count": 1, "services": ["open"]}));
+    let list = json!({"namespace": namespace.1, "groupName": group.1, "pageNo": 1, "pageSize": 9});
+    let names =
+        |http: &Http| http.grpc().call("ServiceListRequest", list.clone())["serviceNames"].clone();
+    assert_eq!([&other, &owner].map(names), [json!(["open"]), json!(["hidden::1", "open"])]);
+
     // The instance on port 1 outlives the server.
     owner.delete("/v3/admin/ai/mcp", &scope[..2]).data();
     let lists =

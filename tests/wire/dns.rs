@@ -184,6 +184,36 @@ fn read_framed(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 }
 
 #[test]
+fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
+    let auth = ["nacos.core.auth.enabled=true", "nacos.core.auth.admin.enabled=true"];
+    let node = Node::start(&["-D", auth[0], "-D", auth[1]]);
+    send_ok(&node.server, "POST", "/nacos/v3/auth/user/admin?password=first-secret");
+    let send = |method, path: &str, pairs: &[(&str, &str)]| {
+        let login = [("username", "nacos"), ("password", "first-secret")];
+        let request = nacre_testkit::http::request(&node.server, method, &format!("/nacos{path}"));
+        request.query(&[pairs, &login].concat()).send_ok();
+    };
+    let endpoint = r#"{"type":"DIRECT","data":{"address":"127.0.0.7","port":"1"}}"#;
+    for name in ["open", "hidden"] {
+        let server = serde_json::json!({
+            "name": name, "protocol": "mcp-sse", "versionDetail": {"version": "1"},
+            "remoteServerConfig": {"exportPath": "/sse"},
+        })
+        .to_string();
+        let fields = [("serverSpecification", &*server), ("endpointSpecification", endpoint)];
+        send("POST", "/v3/client/ai/mcp", &fields);
+    }
+    let resolve =
+        |name| node.resolve_when_ready(&format!("{name}--1.mcp-endpoints.public.nacos"), A);
+    nacre_testkit::wait::until("both resolve", || {
+        ["open", "hidden"].into_iter().all(|name| resolve(name).hosts() == [7])
+    });
+    send("PUT", "/v3/admin/ai/mcp/scope", &[("mcpName", "hidden"), ("scope", "PRIVATE")]);
+    nacre_testkit::wait::until("it is hidden", || resolve("hidden").code == NXDOMAIN);
+    assert_eq!(resolve("open").hosts(), [7]);
+}
+
+#[test]
 fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
     let node = Node::start(&[]);
     node.register("Order.Service", "ip=10.0.0.1");

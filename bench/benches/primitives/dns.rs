@@ -70,7 +70,7 @@ pub fn measure(gauge: &mut Gauge) {
     let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
     let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
-    let dns = Rc::new(Dns::new(settings, shard.clone(), time, metrics));
+    let dns = Rc::new(Dns::new(settings, shard.clone(), time, metrics, None));
     let mut out = [0; 1_232];
     let mut respond = || dns.respond((black_box(QUERY), LOCAL_IP), Transport::Udp, false, &mut out);
     let measured = executor::run(async {

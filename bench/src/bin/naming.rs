@@ -106,6 +106,7 @@ impl Fixture {
             group: "DEFAULT_GROUP".into(),
             page_no: (at * 7 % pages + 1) as i64,
             page_size: 10,
+            hidden: None,
         };
         let (call, write) = (Box::new(call), ResponseEncoder(service_list::response));
         let core_request = CoreRequest::Read { waiter: waiter(1), call, write };

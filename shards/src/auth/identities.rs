@@ -2,10 +2,9 @@
 
 use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
-use super::private::{HiddenConfigs, PrivateConfigs};
+use super::private::{HiddenItems, PrivateConfigs};
 use super::resource::{Action, Pattern, Resource};
 use super::subject::Subject;
-use crate::key::ConfigName;
 use arc_swap::{ArcSwap, Guard};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -210,26 +209,22 @@ impl Identities {
         UserPermissions { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
     }
 
-    /// Whether a config belongs to a private AI resource.
-    pub fn is_private(&self, name: ConfigName<'_>) -> bool {
-        self.private.contains(name)
+    /// Whether a config or service belongs to a private AI resource.
+    pub fn is_private(&self, resource: &Resource<'_>) -> bool {
+        self.private.hides(resource, None)
     }
 
-    /// Returns true if the service holds the endpoints of a private MCP server.
-    pub fn is_private_service(&self, service: &crate::key::ServiceKey) -> bool {
-        self.private.contains_service(service)
-    }
-
-    /// Whether a resource belongs to another user's private AI resource.
-    pub fn is_hidden(&self, user: &Subject, resource: &Resource<'_>) -> bool {
-        self.private.hides(resource, &user.name) && !self.is_administrator(user)
-    }
-
-    /// The configs of other users' private resources in a namespace, if there are any.
-    pub fn hidden_configs(&self, subject: &Subject, namespace: &str) -> Option<HiddenConfigs> {
+    /// The items of other users' private resources in a namespace, if there are any.
+    pub fn hidden_items(&self, subject: &Subject, namespace: &str) -> Option<HiddenItems> {
         self.private
             .hidden_from(namespace, &subject.name)
             .filter(|_| !self.is_administrator(subject))
+    }
+
+    /// Like [`Self::hidden_items`], by the name of an authenticated user. The name is empty while
+    /// authentication is off.
+    pub fn hidden_by_name(&self, user: &str, namespace: &str) -> Option<HiddenItems> {
+        if user.is_empty() { None } else { self.hidden_items(&user.into(), namespace) }
     }
 
     pub fn is_administrator(&self, subject: &Subject) -> bool {
@@ -311,7 +306,7 @@ fn decide<'a>(
     if is_administrator {
         return Ok(());
     }
-    if resource.is_for_administrators() || private.hides(resource, user) {
+    if resource.is_for_administrators() || private.hides(resource, Some(user)) {
         return Err(Denial::Forbidden);
     }
     for rows in rows {

@@ -2,7 +2,7 @@
 //! permission.
 
 use super::resource::{Resource, ResourceKind};
-use crate::key::{ConfigName, PUBLIC, ServiceKey};
+use crate::key::{PUBLIC, ServiceKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -56,62 +56,57 @@ impl PrivateConfigs {
         };
     }
 
-    /// Whether the resource is a config or service of another user's private resource.
-    pub(super) fn hides(&self, resource: &Resource<'_>, user: &str) -> bool {
+    /// Whether the resource is a config or service of a private resource that `user` does not own.
+    /// An anonymous reader owns none.
+    pub(super) fn hides(&self, resource: &Resource<'_>, user: Option<&str>) -> bool {
         let Resource::Item { namespace, group, kind, name } = *resource else {
             return false;
         };
+        let item = || (kind, group.trim(), name.trim());
+        self.claims(namespace).is_some_and(|claims| hides(claims, item(), user))
+    }
+
+    pub(super) fn hidden_from(&self, namespace: &str, user: &str) -> Option<HiddenItems> {
+        Some(HiddenItems { claims: self.claims(namespace)?.clone(), user: user.into() })
+    }
+
+    fn claims(&self, namespace: &str) -> Option<&Arc<Claims>> {
         if self.0.is_empty() {
-            return false;
+            return None;
         }
-        let namespace = Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC);
-        let item = (kind, group.trim(), name.trim());
-        self.0.get(namespace).is_some_and(|claims| hides(claims, item, user))
-    }
-
-    pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
-        let claims = self.0.get(service.namespace()).and_then(|it| it.get(service.group()));
-        let covers = |it: &Arc<Claim>| {
-            it.kind == ResourceKind::Naming && it.data_ids.contains(service.service())
-        };
-        claims.is_some_and(|claims| claims.iter().any(covers))
-    }
-
-    pub(super) fn contains(&self, name: ConfigName<'_>) -> bool {
-        let claims = self.0.get(name.namespace).and_then(|claims| claims.get(name.group));
-        let covers =
-            |it: &Arc<Claim>| it.kind == ResourceKind::Config && it.data_ids.contains(name.data_id);
-        claims.is_some_and(|claims| claims.iter().any(covers))
-    }
-
-    pub(super) fn hidden_from(&self, namespace: &str, user: &str) -> Option<HiddenConfigs> {
-        Some(HiddenConfigs { claims: self.0.get(namespace)?.clone(), user: user.into() })
+        self.0.get(Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC))
     }
 }
 
-fn hides(claims: &Claims, (kind, group, name): (ResourceKind, &str, &str), user: &str) -> bool {
-    // Treat a service listing as covering every claim: names are paged by position and cannot be
-    // filtered.
-    let is_list = kind == ResourceKind::Naming && (name.is_empty() || name.contains('*'));
+/// The privacy rule, which all reads, lists, watches and DNS apply.
+fn hides(
+    claims: &Claims,
+    (kind, group, name): (ResourceKind, &str, &str),
+    user: Option<&str>,
+) -> bool {
     let is_foreign = |claim: &Arc<Claim>| {
-        claim.kind == kind && *claim.owner != *user && (is_list || claim.data_ids.contains(name))
+        claim.kind == kind && user != Some(&*claim.owner) && claim.data_ids.contains(name)
     };
     claims.get(group).is_some_and(|claims| claims.iter().any(is_foreign))
 }
 
-/// The configs of one namespace that a user's searches must omit.
+/// The configs and services of one namespace that a user's lists must omit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HiddenConfigs {
+pub struct HiddenItems {
     claims: Arc<Claims>,
     user: Box<str>,
 }
 
-impl HiddenConfigs {
-    pub fn contains(&self, group: &str, data_id: &str) -> bool {
-        hides(&self.claims, (ResourceKind::Config, group, data_id), &self.user)
+impl HiddenItems {
+    pub fn has_config(&self, group: &str, data_id: &str) -> bool {
+        hides(&self.claims, (ResourceKind::Config, group, data_id), Some(&self.user))
     }
 
-    /// Whether any config of the group may be hidden.
+    pub fn has_service(&self, key: &ServiceKey) -> bool {
+        hides(&self.claims, (ResourceKind::Naming, key.group(), key.service()), Some(&self.user))
+    }
+
+    /// Whether any item of the group may be hidden.
     pub fn affects(&self, group: &str) -> bool {
         self.claims.contains_key(group)
     }

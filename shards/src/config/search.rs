@@ -4,7 +4,7 @@
 //! matches are contiguous, [`NameScan`] if not. All other filters need a [`FullScan`] of the
 //! tables, which runs on a background thread.
 
-use crate::auth::private::HiddenConfigs;
+use crate::auth::private::HiddenItems;
 use crate::config::class::is_encoded_group;
 use crate::config::entry::Entry;
 use crate::config::table::Tables;
@@ -40,7 +40,7 @@ pub struct Filter {
     /// Leaves out the groups whose names encode an AI resource.
     pub hides_encoded: bool,
     /// The private configs that the caller may not see.
-    pub hidden: Option<HiddenConfigs>,
+    pub hidden: Option<HiddenItems>,
 }
 
 impl Filter {
@@ -63,7 +63,7 @@ impl Filter {
 
     fn hides(&self, group: &[u8], data_id: &[u8]) -> bool {
         let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
-        self.hidden.as_ref().is_some_and(|hidden| hidden.contains(text(group), text(data_id)))
+        self.hidden.as_ref().is_some_and(|hidden| hidden.has_config(text(group), text(data_id)))
     }
 
     /// Whether the filter compares only the parts of the name.

@@ -1,6 +1,7 @@
 //! Calls of the naming module, as received: nothing is checked yet.
 
 use crate::auth::Subject;
+use crate::auth::private::HiddenItems;
 use crate::durable::naming::EditMode;
 use crate::durable::query::StateQuery;
 use crate::key::Core;
@@ -161,11 +162,12 @@ pub enum Call {
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     CancelWatch,
-    /// A page of service names.
+    /// A page of the service names that are not `hidden`.
     Names {
         name: Name,
         page_no: i64,
         page_size: i64,
+        hidden: Option<HiddenItems>,
     },
     /// Services of a namespace whose group and name contain these texts.
     Search {

@@ -1,5 +1,6 @@
 //! Validated calls, as sent to the core that holds their data.
 
+use crate::auth::private::HiddenItems;
 use crate::durable::naming::EditMode;
 use crate::key::ServiceKey;
 use crate::message::call::{Case, MustExist, Name, Poller};
@@ -73,6 +74,7 @@ pub enum CheckedCall {
         group: Box<str>,
         page_no: i64,
         page_size: i64,
+        hidden: Option<HiddenItems>,
     },
     Search {
         namespace: Box<str>,

@@ -1,5 +1,6 @@
 //! HTTP API calls on the owner core of their service.
 
+use crate::auth::private::HiddenItems;
 use crate::distro::Route;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
@@ -63,8 +64,8 @@ impl OwnerState {
                 }
                 api_list(cx, &service, filter, needs)
             }
-            CheckedCall::Names { namespace, group, page_no, page_size } => {
-                api_names(&self.directory, &namespace, &group, Page { page_no, page_size })
+            CheckedCall::Names { namespace, group, page_no, page_size, hidden } => {
+                api_names(&self.directory, &namespace, &group, Page { page_no, page_size }, hidden)
             }
             CheckedCall::Search { namespace, name, case, page_no, page_size } => {
                 let page = Page { page_no, page_size };
@@ -147,8 +148,24 @@ fn api_list(
     Ok(CallResult::Instances { view, filter: Box::new(filter) })
 }
 
-fn api_names(directory: &Directory, namespace: &str, group: &str, page: Page) -> Outcome {
-    let (count, names) = directory.page(namespace, group, page);
+fn api_names(
+    directory: &Directory,
+    namespace: &str,
+    group: &str,
+    page: Page,
+    hidden: Option<HiddenItems>,
+) -> Outcome {
+    let Some(hidden) = hidden.filter(|it| it.affects(group)) else {
+        let (count, names) = directory.page(namespace, group, page);
+        return names_page(count, names);
+    };
+    let (_, all) = directory.page(namespace, group, Page { page_no: 1, page_size: i64::MAX });
+    let visible: Vec<_> = all.filter(|name| !hidden.has_service(name)).collect();
+    let (start, items) = page.range();
+    names_page(visible.len(), visible.into_iter().skip(start).take(items))
+}
+
+fn names_page<'a>(count: usize, names: impl Iterator<Item = &'a ServiceKey>) -> Outcome {
     let (mut services, mut bytes) = (Vec::new(), 0);
     for name in names {
         // Each name takes two quotes and a comma in JSON.

@@ -106,11 +106,11 @@ fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall
             let filter = Filter { clusters: Some(clusters.into()), healthy_only };
             Ok(CheckedCall::List { service: name.required_key()?, filter, needs, poller })
         }
-        Call::Names { name, page_no, page_size } => {
+        Call::Names { name, page_no, page_size, hidden } => {
             check(&name.params(), rules)?;
             let key = name.key()?;
             let (namespace, group) = (key.namespace().into(), key.group().into());
-            Ok(CheckedCall::Names { namespace, group, page_no, page_size })
+            Ok(CheckedCall::Names { namespace, group, page_no, page_size, hidden })
         }
         Call::Search { name, case, page_no, page_size } => {
             let namespace = if is_blank(&name.namespace) { PUBLIC } else { &name.namespace };

@@ -5,7 +5,7 @@
 
 use super::input::Input;
 use super::route::Version;
-use super::service::{fetch, hide_passwords};
+use super::service::{fetch, hidden_items, hide_passwords};
 use super::service_detail::ServiceForm;
 use super::service_pattern::{self, ServicePattern};
 use super::top::TopK;
@@ -13,7 +13,6 @@ use super::{Api, CallError, Outcome};
 use super::{memory, response};
 use bytes::Bytes;
 use nacre_proto::json;
-use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{Call, Case, MustExist, Name, Page};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
@@ -69,10 +68,9 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         (true, Version::V3) => ServiceForm::Full,
         (true, _) => ServiceForm::Hosts,
     };
-    if let Some(claims) = &input.claims {
-        let identities = api.tables.identities().load();
+    if let Some(hidden) = hidden_items(api, input) {
         let listed = services.len();
-        services.retain(|service| !identities.is_hidden(&claims.user, &for_service(service)));
+        services.retain(|service| !hidden.has_service(service));
         count -= listed - services.len();
     }
     let encoded = encode_services(api, input, &services, form).await?;

@@ -11,6 +11,7 @@ use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
+use nacre_shards::auth::private::HiddenItems;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::message::call::{Call, Cluster, Name, Settings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
@@ -102,6 +103,12 @@ fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) ->
     Some(Checker::Mysql { user, password, command }.json())
 }
 
+/// What the caller's lists of the requested namespace must omit.
+pub(super) fn hidden_items(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
+    let user = &input.claims.as_ref()?.user;
+    api.tables.identities().load().hidden_items(user, &input.text("namespaceId"))
+}
+
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     api.info.readiness.check_lists()?;
     let (page_no, page_size) = match input.version {
@@ -113,7 +120,8 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
         group: input.text("groupName"),
         service: String::new(),
     };
-    match api.call_shard(Call::Names { name, page_no, page_size }).await? {
+    let hidden = hidden_items(api, input);
+    match api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Services { count, services } => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
             let document = Document::default().text(format!(r#"{{"count":{count},"{key}":"#));

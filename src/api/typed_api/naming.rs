@@ -358,10 +358,11 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         kind: nacre_shards::auth::ResourceKind::Naming,
         name: "",
     };
-    caller.authorize(Action::Read, &resource).await?;
+    let user = caller.authorize(Action::Read, &resource).await?;
+    let hidden = caller.api.tables.identities().load().hidden_by_name(&user, key.namespace());
     let page_size = if page_size == 0 { PAGE_SIZE } else { page_size };
     let (page_no, page_size) = (i64::from(page.max(1)), i64::from(page_size));
-    match caller.api.call_shard(Call::Names { name, page_no, page_size }).await? {
+    match caller.api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Services { count, services } => {
             let names = services.iter().map(|service| service.service().to_owned()).collect();
             let total = u32::try_from(count).unwrap_or(u32::MAX);

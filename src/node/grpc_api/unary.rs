@@ -169,7 +169,8 @@ fn request<'a>(
     if let Ok(Some(request)) = &mut request {
         match gate.authorize(view, request) {
             Ok(claims) => {
-                if let Some(claims) = claims.as_ref().filter(|_| is_durable_write(request)) {
+                let needs_user = kind == Kind::ServiceList || is_durable_write(request);
+                if let Some(claims) = claims.as_ref().filter(|_| needs_user) {
                     author = Some(claims.user.name.clone());
                 }
                 principal = claims

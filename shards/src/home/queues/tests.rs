@@ -78,6 +78,7 @@ fn optional_requests_wait_behind_mass_disconnect() {
 fn names(group: &str) -> CoreRequest {
     let waiter = Waiter { conn: key(1), stream: 1 };
     let (namespace, group) = ("n".into(), group.into());
-    let call = Box::new(CheckedCall::Names { namespace, group, page_no: 1, page_size: 1 });
+    let call =
+        Box::new(CheckedCall::Names { namespace, group, page_no: 1, page_size: 1, hidden: None });
     CoreRequest::ApiCall { waiter, call }
 }

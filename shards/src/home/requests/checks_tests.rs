@@ -279,8 +279,9 @@ fn list_request_defaults_namespace_and_group() {
         group: "DEFAULT_GROUP".into(),
         page_no: 2,
         page_size: 10,
+        hidden: None,
     };
-    assert_eq!(list(&request, &checked_rules()).unwrap(), expected);
+    assert_eq!(list(&request, &checked_rules(), None).unwrap(), expected);
 }
 
 #[test]
@@ -450,7 +451,7 @@ mod properties {
                     namespace: shared(&names.0),
                     group_name: shared(&names.1),
                     ..ServiceListRequest::default()
-                }, &rules);
+                }, &rules, None);
                 let _ = fuzzy(&FuzzyWatchRequest {
                     group_key_pattern: shared(&pattern),
                     watch_type: Some("WATCH".into()),

@@ -1,6 +1,7 @@
 //! `ServiceListRequest`: a page of the service names of a group.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
+use crate::auth::private::HiddenItems;
 use crate::auth::request::naming;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
@@ -27,7 +28,10 @@ impl UnaryRequest for ServiceListRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let checked = check(self, &home.cx.env.settings.naming)?;
+        let namespace = self.namespace.as_deref().unwrap_or_default();
+        let identities = home.cx.env.config_tables.identities();
+        let hidden = identities.load().hidden_by_name(call.author, namespace);
+        let checked = check(self, &home.cx.env.settings.naming, hidden)?;
         home.read(call.waiter, checked, response, turn)
     }
 }
@@ -36,6 +40,7 @@ impl UnaryRequest for ServiceListRequest<'_> {
 pub fn check(
     request: &ServiceListRequest<'_>,
     rules: &NamingSettings,
+    hidden: Option<HiddenItems>,
 ) -> Result<CheckedCall, GrpcRejection> {
     let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
@@ -45,6 +50,7 @@ pub fn check(
         group: name.group().into(),
         page_no: request.page_no,
         page_size: request.page_size,
+        hidden,
     })
 }
 

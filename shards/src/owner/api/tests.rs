@@ -395,6 +395,7 @@ fn explicit_service_is_created_listed_and_deleted() {
         group: "G".into(),
         page_no: 1,
         page_size: 10,
+        hidden: None,
     }) else {
         panic!("names")
     };

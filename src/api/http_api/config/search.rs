@@ -267,7 +267,7 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError
             && !is_one_group
             && input.flag("includeInternal")? != Some(true),
         hidden: input.claims.as_ref().and_then(|claims| {
-            api.tables.identities().load().hidden_configs(&claims.user, namespace(input))
+            api.tables.identities().load().hidden_items(&claims.user, namespace(input))
         }),
     };
     if input.flag("ignoreCase")? != Some(true) {

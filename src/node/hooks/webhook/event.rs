@@ -2,6 +2,7 @@
 
 use super::{Format, Settings};
 use nacre_proto::code::Code;
+use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::table::Tables;
@@ -47,7 +48,11 @@ struct ConfigChange<'a> {
 /// Whether a command changes an internal config, or one of a private AI resource.
 pub fn is_concealed(command: &[u8], tables: &Tables) -> bool {
     let name = Command::decode(command).ok().and_then(|command| config_change(&command)?.name);
-    name.is_some_and(|it| is_internal_group(it.group) || tables.identities().load().is_private(it))
+    name.is_some_and(|it| {
+        let (namespace, group, name) = (it.namespace, it.group, it.data_id);
+        let config = Resource::Item { namespace, group, kind: ResourceKind::Config, name };
+        is_internal_group(group) || tables.identities().load().is_private(&config)
+    })
 }
 
 /// One event for each config that the command changes.
