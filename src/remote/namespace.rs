@@ -139,7 +139,8 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
 /// Describes the configs and services of the namespace; `None` if it has none.
 fn contents(session: &Session) -> Result<Option<String>, Error> {
     let pairs = [("namespaceId", &*session.namespace), ("pageNo", "1"), ("pageSize", "1")];
-    let get = |path| {
+    let get = |path, more: &[Pair<'_>]| {
+        let pairs = [&pairs[..], more].concat();
         session.client.call(|http| match http.json(Method::Get, path, &pairs, &[]) {
             // 501 means that the server's function mode has disabled this module.
             Err(error) if error.status == 501 => Ok(Value::Null),
@@ -147,7 +148,7 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
         })
     };
     // List the configs too: without read permission the listing fails, whereas the count is just 0.
-    let listed = get("/v3/console/cs/history/configs")?;
+    let listed = get("/v3/console/cs/history/configs", &[])?;
     let listed = listed.as_array().map_or(&[][..], Vec::as_slice);
     // If the AI registry's storage is inaccessible, its records are counted as configs.
     let in_group = |group| {
@@ -158,7 +159,12 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
     let (ai_records, ai_contents) = (in_group(AI_RECORD_GROUP), in_group(AI_CONTENT_GROUP));
     let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
     let configs = configs.saturating_sub(ai_records + ai_contents);
-    let services = get("/v3/console/ns/service/list")?["totalCount"].as_u64().unwrap_or(0);
+    // Nacos ignores this parameter, and lists the published configs.
+    let grays = get("/v3/console/cs/config/list", &[("orphanedGrays", "true")])?;
+    let has_grays = grays["pageItems"][0]["grayNames"].is_array();
+    let configs =
+        configs + grays["totalCount"].as_u64().filter(|_| has_grays).unwrap_or(0) as usize;
+    let services = get("/v3/console/ns/service/list", &[])?["totalCount"].as_u64().unwrap_or(0);
     let counts =
         [(configs, "config"), (ai_records, "AI registry record"), (services as usize, "service")];
     let counts = counts.iter().filter(|(number, _)| *number > 0);

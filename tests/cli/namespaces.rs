@@ -42,6 +42,17 @@ fn a_namespace_with_contents_is_deleted_only_with_force() {
 }
 
 #[test]
+fn a_config_that_has_only_a_gray_release_is_counted() {
+    let (server, cli) = start();
+    cli.ok("namespace create dev");
+    let path = "/nacos/v3/admin/cs/config?namespaceId=dev&dataId=a&groupName=G&content=1";
+    nacre_testkit::http::request(&server, "POST", path)
+        .headers(&[("betaIps", "127.0.0.1")])
+        .send_ok();
+    cli.fails(2, "namespace delete dev", "it has 1 config.");
+}
+
+#[test]
 fn the_records_of_the_ai_registry_are_not_reported_as_configs() {
     let (server, cli) = start();
     cli.ok("namespace create ai");
