@@ -37,7 +37,7 @@ pub(crate) struct UnaryCall<'a> {
     pub kind: Kind,
     /// The header `Vipserver-Tag`.
     pub tag: Option<&'a str>,
-    /// The authenticated user of a durable write or a service list; empty while authentication is off.
+    /// The user of a durable write or a service list; empty while authentication is off.
     pub author: &'a str,
 }
 

@@ -4,8 +4,8 @@
 //! A copy has [`MARK`] in its metadata, by which a restarted bridge recognises it.
 //!
 //! A copy and an HTTP client at the same address share one entry on the server, and the client may
-//! register at any time. So a copy is deregistered only where the server checks the mark in the same
-//! step. Elsewhere it gets no more heartbeats, and expires.
+//! register at any time. So a copy is deregistered only where the server checks the mark in the
+//! same step. Elsewhere it gets no more heartbeats, and expires.
 
 use crate::services::{Instance, InstanceKey};
 use std::collections::{HashMap, HashSet};
@@ -155,9 +155,9 @@ impl CopyRecord {
         }
     }
 
-    /// Whether [`CopyStep::Remove`] may be sent. Without `checks_mark`, that is only the case if the
-    /// copy has failed to expire: the server has expiry turned off, or a client sends heartbeats for
-    /// it, and registers its own values once the copy is gone.
+    /// Whether [`CopyStep::Remove`] may be sent. Without `checks_mark`, that is only the case if
+    /// the copy has failed to expire: the server has expiry turned off, or a client sends
+    /// heartbeats for it, and registers its own values once the copy is gone.
     pub fn may_be_removed(&self, checks_mark: bool, now_ms: u64) -> bool {
         self.form != CopyForm::Unmarked && (checks_mark || self.is_overdue(now_ms))
     }
