@@ -3,15 +3,12 @@
 use super::core_state::CoreState;
 use super::limits::{GAUGES_MS, QUIET_MS, TRIM_AGAIN_MS, TRIM_CHURN_MIN};
 use super::replica::ReplicaHandle;
-use crate::telemetry::counter::{Counter, Gauge};
+use crate::telemetry::counter::{Counter, Gauge, Sources};
 use crate::telemetry::metrics;
 use nacre_runtime::engine::Sends;
 use nacre_runtime::process::memory;
-use nacre_shards::counts::{ServiceCounts, ShardMetrics};
 use nacre_shards::durable::version;
-use nacre_shards::health::check::CheckCounters;
-use nacre_sql::Database;
-use nacre_storage::raft::{Counted, Status};
+use nacre_storage::raft::Status;
 use nacre_transport::http2::Reason;
 
 /// Schedules one core's metric updates and accumulates values between them.
@@ -52,11 +49,24 @@ impl MetricsReporter {
         let metrics = &core_state.metrics;
         metrics.busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
         metrics.rotate_window(now_ms);
-        engine_counters(metrics, sends);
-        protocol_counters(metrics, core_state);
-        let counts = core_state.shard.counts();
-        shard_counters(metrics, &counts);
-        api_counters(metrics, core_state, &counts.owner);
+        let status = replica.and_then(ReplicaHandle::group).map(|group| group.status());
+        let database = replica.and_then(ReplicaHandle::database);
+        let policy = core_state.authenticator.ext_authz().map(|service| service.counts());
+        let sources = Sources {
+            engine: sends.counters(),
+            grpc: &core_state.codec.counters,
+            http2: &core_state.codec.http2.counters,
+            shard: &core_state.shard.counts(),
+            passwords: &core_state.authenticator.counts(),
+            policy: policy.as_ref(),
+            store: status.as_ref().map(|status| &status.counters),
+            database: database.as_deref(),
+        };
+        copy_sources(metrics, sources);
+        metrics.gauge(Gauge::SendBacklogBytes, sends.outstanding_bytes() as u64);
+        metrics.gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
+        let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
+        metrics.set(Counter::DatagramsRefused, dropped);
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
         // Only core 0 sets node-wide gauges, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
@@ -72,20 +82,13 @@ impl MetricsReporter {
             metrics.set(Counter::TokenKeysTaken, loaded);
             metrics.set(Counter::TokenKeysRefused, rejected);
         }
-        config_counters(metrics, &counts);
-        health_counters(metrics, &counts.checks);
         if let Some(replica) = replica {
             metrics.gauge(Gauge::Configs, replica.tables.configs() as u64);
             metrics.gauge(Gauge::ClusterVersion, replica.cluster_version().into());
             metrics.gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
-            if let Some(database) = replica.database() {
-                database_counters(metrics, &database);
-            }
-            if let Some(group) = replica.group() {
-                let status = group.status();
-                store_counters(metrics, &status.counters);
-                raft_gauges(metrics, &status);
-            }
+        }
+        if let Some(status) = &status {
+            raft_gauges(metrics, status);
         }
     }
 }
@@ -124,208 +127,26 @@ fn activity(sends: &Sends) -> u64 {
     counters.receives + counters.sends + counters.accepted + counters.closed
 }
 
-fn engine_counters(metrics: &metrics::Core, sends: &Sends) {
-    let counters = sends.counters();
-    metrics.set(Counter::Accepted, counters.accepted);
-    metrics.set(Counter::RefusedTable, counters.rejected);
-    metrics.set(Counter::RefusedKernel, counters.accept_errors);
-    metrics.set(Counter::ReceivedBytes, counters.received_bytes);
-    metrics.set(Counter::Receives, counters.receives);
-    metrics.set(Counter::SentBytes, counters.sent_bytes);
-    metrics.set(Counter::Sends, counters.sends);
-    metrics.set(Counter::ReceiveBuffersShort, counters.receive_buffer_misses);
-    metrics.set(Counter::QuickAcks, counters.quick_acks);
-    metrics.set(Counter::QuickAcksRefused, counters.quick_acks_failed);
-    metrics.set(Counter::Enters, counters.enters);
-    metrics.set(Counter::Completions, counters.completions);
-    metrics.set(Counter::LimitSendBytes, counters.closed_backlog_full);
-    metrics.gauge(Gauge::SendBacklogBytes, sends.outstanding_bytes() as u64);
-}
-
-fn protocol_counters(metrics: &metrics::Core, core_state: &CoreState) {
-    let calls = &core_state.codec.counters;
-    metrics.set(Counter::RefusedMethod, calls.unknown_methods);
-    metrics.set(Counter::RefusedCompression, calls.encodings_unknown);
-    metrics.set(Counter::RefusedDeadline, calls.deadlines_exceeded);
-    metrics.set(Counter::LimitMessage, calls.messages_too_large);
-    metrics.set(Counter::LimitRequestBytes, calls.bodies_rejected);
-    let http2 = &core_state.codec.http2.counters;
-    metrics.set(Counter::StreamsOpened, http2.streams_opened);
-    metrics.set(Counter::StreamsRefused, http2.streams_refused);
-    metrics.set(Counter::LimitStreams, http2.streams_refused);
-    metrics.set(Counter::StreamsResetByPeer, http2.streams_reset_by_peer);
-    metrics.set(Counter::StreamsResetByUs, http2.streams_reset_by_us);
-    metrics.set(Counter::LimitHeaderList, http2.header_lists_too_large);
-    metrics.set(Counter::LateFrames, http2.frames_late);
-    for (at, (_, closed)) in http2.closed_by_reason().enumerate() {
+fn copy_sources(metrics: &metrics::Core, sources: Sources<'_>) {
+    for &counter in Counter::ALL {
+        if let Some(total) = counter.read(sources) {
+            metrics.set(counter, total);
+        }
+    }
+    for &gauge in Gauge::ALL {
+        if let Some(value) = gauge.read(sources) {
+            metrics.gauge(gauge, value);
+        }
+    }
+    for (at, (_, closed)) in sources.http2.closed_by_reason().enumerate() {
         metrics.set_http2_closed(at, closed);
     }
-}
-
-fn shard_counters(metrics: &metrics::Core, counts: &ShardMetrics) {
-    let home = &counts.home;
-    metrics.set(Counter::PushSent, home.pushes.sent);
-    metrics.set(Counter::PushAcknowledged, home.pushes.acknowledged);
-    metrics.set(Counter::PushFailed, home.pushes.failed);
-    metrics.set(Counter::PushAcknowledgementMicroseconds, home.push_ack_ms_sum * 1_000);
-    metrics.set_push_cost(
-        home.push_ack_ms_sum * 1_000,
-        home.pushes.acknowledged,
-        home.push_ack_ms_max * 1_000,
-    );
-    metrics.set(Counter::PushEmpty, home.pushes_empty);
-    metrics.set(Counter::NamingWindowStalls, home.pushes.window_stalls);
-    metrics.set(Counter::ConfigWindowStalls, home.configs.notifications.window_stalls);
-    metrics.set(Counter::StormDelays, home.storm_delays);
-    metrics.set(Counter::Withheld, home.withheld);
-    metrics.set(Counter::TraceLost, counts.trace_lost);
-    metrics.set(Counter::Detections, home.detections);
-    metrics.set(Counter::RefusedUnregistered, home.rejections.unregistered);
-    metrics.set(Counter::RefusedMalformed, home.rejections.malformed);
-    metrics.set(Counter::RefusedParameter, home.rejections.invalid);
-    metrics.set(Counter::RefusedDenied, home.rejections.denied);
-    metrics.set(Counter::LimitSubscriptions, home.rejections.subscriptions);
-    metrics.set(Counter::LimitPublications, home.rejections.published);
-    metrics.set(Counter::LimitFuzzyWatches, home.rejections.fuzzy_watches);
-    metrics.set(Counter::LimitCoreRequests, home.rejections.queue_full);
-    let modules = [
-        Gauge::ConnectionsNaming,
-        Gauge::ConnectionsConfig,
-        Gauge::ConnectionsLock,
-        Gauge::ConnectionsAi,
-        Gauge::ConnectionsOther,
-    ];
+    let home = &sources.shard.home;
+    let (sum_us, max_us) = (home.push_ack_ms_sum * 1_000, home.push_ack_ms_max * 1_000);
+    metrics.set_push_cost(sum_us, home.pushes.acknowledged, max_us);
     let set_up: u64 = home.modules.iter().sum();
-    for (gauge, connections) in modules.into_iter().zip(home.modules) {
-        metrics.gauge(gauge, connections);
-    }
-    let unset = (counts.connections as u64).saturating_sub(set_up);
-    metrics.gauge(Gauge::ConnectionsUnset, unset);
-    metrics.gauge(Gauge::Services, counts.owner.names as u64);
-    metrics.gauge(Gauge::Publishers, counts.owner.publications as u64);
-    metrics.gauge(Gauge::Instances, (counts.owner.instances + counts.owner.persistent) as u64);
-    metrics.gauge(Gauge::Subscribers, counts.subscriptions as u64);
-    metrics.gauge(Gauge::FuzzyWatches, counts.patterns as u64);
-    metrics.gauge(Gauge::PushesPending, counts.pushes_waiting as u64);
-    metrics.gauge(Gauge::PendingCoreRequests, counts.requests_in_flight as u64);
-}
-
-fn api_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &ServiceCounts) {
-    let passwords = core_state.authenticator.counts();
-    metrics.set(Counter::PasswordsRight, passwords.correct);
-    metrics.set(Counter::PasswordsWrong, passwords.wrong);
-    metrics.set(Counter::PasswordsShared, passwords.shared);
-    metrics.set(Counter::PasswordsThrottled, passwords.throttled);
-    metrics.set(Counter::PasswordsBusy, passwords.busy);
-    metrics.set(Counter::AuthProviderQueueFull, passwords.provider_queue_full);
-    metrics.set(Counter::AuthBaselinesFull, passwords.baselines_full);
-    if let Some(service) = core_state.authenticator.ext_authz() {
-        let policy = service.counts();
-        metrics.set(Counter::PolicyAllowed, policy.allowed);
-        metrics.set(Counter::PolicyRefused, policy.denied);
-        metrics.set(Counter::PolicyRemembered, policy.cached);
-        metrics.set(Counter::PolicyTimeouts, policy.unavailable);
-        metrics.set(Counter::PolicyBusy, policy.busy);
-    }
-    metrics.gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
-    metrics.gauge(Gauge::HeartbeatInstances, owner.heartbeats as u64);
-    metrics.gauge(Gauge::Pollers, owner.pollers as u64);
-    metrics.set(Counter::BeatsUnhealthy, owner.timed_out);
-    metrics.set(Counter::BeatsRemoved, owner.expired);
-    metrics.set(Counter::DatagramsSent, owner.datagrams);
-    metrics.set(Counter::DatagramsAcknowledged, owner.datagrams_acknowledged);
-    metrics.set(Counter::PollersGivenUp, owner.pollers_dropped);
-    metrics.gauge(Gauge::Events, owner.events as u64);
-    metrics.set(Counter::LimitEventReaders, owner.readers_rejected);
-    metrics.set(Counter::EventReadersBehind, owner.readers_behind);
-    let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
-    metrics.set(Counter::DatagramsRefused, dropped);
-}
-
-fn health_counters(metrics: &metrics::Core, checks: &CheckCounters) {
-    metrics.set(Counter::ProbesPassed, checks.passed);
-    metrics.set(Counter::ProbesFailed, checks.failed);
-    metrics.set(Counter::ProbesUnable, checks.unsent);
-    metrics.set(Counter::ProbesConnect, checks.connects);
-    metrics.set(Counter::ProbesRequest, checks.requests);
-    metrics.set(Counter::ProbesCall, checks.calls);
-    metrics.set(Counter::ProbesQuery, checks.queries);
-    metrics.set(Counter::ProbesPostponed, checks.postponed);
-    metrics.set(Counter::BecameHealthy, checks.became_healthy);
-    metrics.set(Counter::BecameUnhealthy, checks.became_unhealthy);
-    metrics.gauge(Gauge::Checked, checks.checked as u64);
-    let unchecked = [Gauge::UncheckedForbidden, Gauge::UncheckedName, Gauge::UncheckedChecker];
-    for (gauge, instances) in unchecked.into_iter().zip(checks.unchecked) {
-        metrics.gauge(gauge, instances as u64);
-    }
-    metrics.gauge(Gauge::ProbesUnderWay, checks.in_flight as u64);
-    metrics.gauge(Gauge::ProbesWaiting, checks.waiting as u64);
-}
-
-fn config_counters(metrics: &metrics::Core, counts: &ShardMetrics) {
-    let configs = &counts.home.configs;
-    metrics.set(Counter::ConfigQueries, configs.queries);
-    metrics.set(Counter::ConfigPublishes, configs.publishes);
-    metrics.set(Counter::ConfigRemoves, configs.removes);
-    metrics.set(Counter::ConfigRefused, configs.rejected);
-    metrics.set(Counter::ConfigUnready, configs.unready);
-    metrics.set(Counter::ConfigListens, configs.listens);
-    metrics.set(Counter::ConfigNotified, configs.notifications.sent);
-    metrics.set(Counter::ConfigAcknowledged, configs.notifications.acknowledged);
-    metrics.set(Counter::ConfigNotifyFailed, configs.notifications.failed);
-    metrics.set(Counter::ConfigGivenUp, configs.retries_exhausted);
-    metrics.set(Counter::ConfigRepeated, configs.repeated);
-    metrics.set(Counter::LimitNotificationRepeats, configs.repeats_exhausted);
-    metrics.set(Counter::ConfigWithheld, configs.withheld);
-    metrics.set(Counter::LimitUnverifiedConfigs, configs.unverified_over);
-    metrics.set(Counter::ConfigPolls, configs.polls);
-    metrics.set(Counter::LimitPolls, configs.polls_rejected);
-    metrics.set(Counter::LimitPollReceipts, counts.poll_receipts_evicted);
-    metrics.gauge(Gauge::LongPolls, counts.polls as u64);
-    metrics.set(Counter::LimitListeners, configs.listeners_rejected);
-    metrics.set(Counter::LimitConfigPatterns, configs.patterns_rejected);
-    metrics.set(Counter::LimitConfigMatches, configs.matches_over);
-    metrics.gauge(Gauge::Listeners, counts.listeners as u64);
-    metrics.gauge(Gauge::ConfigFuzzyWatches, counts.config_patterns as u64);
-    metrics.gauge(Gauge::NotificationsPending, counts.notifications_waiting as u64);
-}
-
-fn store_counters(metrics: &metrics::Core, store: &Counted) {
-    metrics.set(Counter::StoreCommands, store.commands);
-    metrics.set(Counter::StoreCommandBytes, store.command_bytes);
-    metrics.set(Counter::StoreEntries, store.entries);
-    metrics.set(Counter::StoreCommits, store.commits);
-    metrics.set(Counter::StoreWrittenBytes, store.written_bytes);
-    metrics.set(Counter::StoreFsyncMicroseconds, store.fsync_us);
-    metrics.set(Counter::StoreFsyncs, store.fsync.iter().sum());
-    metrics.set(Counter::StoreCheckpoints, store.checkpoints);
-    metrics.set(Counter::StoreRecords, store.checkpoint_records);
-    metrics.set(Counter::StoreReopened, store.reopened);
-    metrics.set(Counter::StoreRefusedFull, store.refused_full);
-    metrics.set(Counter::StoreRefusedReadOnly, store.refused_read_only);
-    metrics.set(Counter::StoreRefusedLatched, store.refused_latched);
-    metrics.set(Counter::StoreRefusedNoLeader, store.refused_no_leader);
-    metrics.set(Counter::StoreRefusedStarting, store.refused_starting);
-    metrics.set(Counter::StoreRefusedTooLarge, store.refused_too_large);
-    metrics.set(Counter::StoreInterrupted, store.interrupted);
-    metrics.gauge(Gauge::StoreQueueItems, store.queue_items);
-    metrics.gauge(Gauge::StoreQueueBytes, store.queue_bytes);
-    metrics.gauge(Gauge::StoreReadOnly, store.read_only);
-    metrics.gauge(Gauge::StoreLatched, store.latched);
-    metrics.gauge(Gauge::StoreLogBytes, store.log_file_bytes);
-    metrics.gauge(Gauge::StoreStateBytes, store.state_file_bytes);
-    metrics.gauge(Gauge::StoreFreeBytes, store.free_bytes);
-}
-
-fn database_counters(metrics: &metrics::Core, database: &Database) {
-    let counters = &database.counters;
-    metrics.set(Counter::DatabaseCommands, counters.commands.get());
-    metrics.set(Counter::DatabaseRefusedFull, counters.rejected_full.get());
-    metrics.set(Counter::DatabaseRefusedAway, counters.rejected_unavailable.get());
-    metrics.set(Counter::DatabaseRefusedTimeout, counters.rejected_timeout.get());
-    metrics.gauge(Gauge::DatabaseProblems, database.problem_count() as u64);
-    metrics.set(Counter::DatabaseLost, counters.lost.get());
-    metrics.gauge(Gauge::DatabaseUp, u64::from(database.accepts_writes()));
+    metrics
+        .gauge(Gauge::ConnectionsUnset, (sources.shard.connections as u64).saturating_sub(set_up));
 }
 
 fn raft_gauges(metrics: &metrics::Core, status: &Status) {
