@@ -31,7 +31,7 @@ impl Index {
         side.each_config(namespace, Listing::WithInternal, &mut |rows, _| {
             if index.0.len() + rows.len() > CONFIGS_MAX {
                 let text = format!("{namespace} has more than {CONFIGS_MAX} configs");
-                return Err(HttpError { status: 400, code: 0, text });
+                return Err(HttpError::new(400, text));
             }
             index.0.extend(rows.iter().map(|row| {
                 let kind = row.kind.as_deref().unwrap_or_default();

@@ -511,7 +511,7 @@ mod tests {
 
     #[test]
     fn failed_login_is_not_treated_as_missing_service() {
-        let error = |status, text: &str| HttpError { status, code: 0, text: text.to_owned() };
+        let error = HttpError::new;
         assert!(is_not_found(&error(500, "caused: service G@@s is not found!;")));
         assert!(!is_not_found(&error(403, "user not found!")));
     }

@@ -223,9 +223,8 @@ impl TargetNode {
         let lost =
             || HttpError::no_response(format!("the node on {} has stopped", self.0.display()));
         let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;
-        let rejected = |text| HttpError { status: 400, code: 0, text };
         client::call(stream, &Request::User(change), &mut Vec::new())
             .map(drop)
-            .map_err(|rejection| rejected(rejection.text))
+            .map_err(|rejection| HttpError::new(400, rejection.text))
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::args::Connection;
 use crate::error::{Error, listing};
-use crate::explain::{AUTHENTICATION_REQUIRED, TOKEN_REJECTED};
+use crate::explain::DenialReason;
 use crate::http::{HttpClient, HttpError, Limits, Login, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
@@ -182,13 +182,13 @@ impl Client {
     }
 
     /// Returns a hint to append to an access-denied message.
-    fn remedy(&self, reason: &str) -> &'static str {
+    fn remedy(&self, reason: Option<DenialReason>) -> &'static str {
         match reason {
             _ if self.lacks_administrator.load(Ordering::Relaxed) => {
                 "; the server has no administrator yet: run `nacre user admin` on its host"
             }
-            _ if reason.ends_with(AUTHENTICATION_REQUIRED) => "; use --user, or set NACRE_TOKEN",
-            _ if reason.starts_with(TOKEN_REJECTED) => "; get a new one with nacre login",
+            Some(DenialReason::LoginRequired) => "; use --user, or set NACRE_TOKEN",
+            Some(reason) if reason.is_token_rejected() => "; get a new one with nacre login",
             _ => "",
         }
     }
@@ -198,7 +198,7 @@ impl Client {
         match error.status {
             0 if error.is_too_large() => Error::Request(text),
             0 => Error::Unavailable(text),
-            401 | 403 => Error::Denied(format!("{text}{}", self.remedy(&text))),
+            401 | 403 => Error::Denied(format!("{text}{}", self.remedy(error.denial))),
             _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base())),
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.

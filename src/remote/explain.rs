@@ -5,59 +5,95 @@
 
 use crate::http::Login;
 
-pub const AUTHENTICATION_REQUIRED: &str = "authentication is required";
+/// Why a server denied a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DenialReason {
+    LoginRequired,
+    WrongPassword,
+    Throttled,
+    Forbidden,
+    Policy,
+    UnknownUser,
+    TokenExpired,
+    TokenRevoked,
+    /// The signature cannot be verified.
+    TokenInvalid,
+}
 
-/// The prefix of every reason for which a token is rejected.
-pub const TOKEN_REJECTED: &str = "the token was rejected";
+/// Lowercase parts of the denial texts of Nacos and nacre. The first match applies.
+const DENIAL_TEXTS: [(&str, DenialReason); 9] = [
+    ("policy service denied", DenialReason::Policy),
+    ("too many failed logins", DenialReason::Throttled),
+    ("authorization failed", DenialReason::Forbidden),
+    ("token expired", DenialReason::TokenExpired),
+    ("password was reset", DenialReason::TokenRevoked),
+    ("user not found", DenialReason::UnknownUser),
+    ("unknown user", DenialReason::UnknownUser),
+    ("token invalid", DenialReason::TokenInvalid),
+    ("signature algorithm", DenialReason::TokenInvalid),
+];
 
-/// The reason for a token with an invalid signature.
-pub const TOKEN_INVALID: &str = "it is malformed, or another server issued it";
-
-/// Explains an error response to a request that was sent with `login`.
-pub fn response(status: u16, text: &str, login: &Login) -> String {
-    match status {
-        413 if text.starts_with('<') => {
-            "the request exceeds the body size limit of a proxy".to_owned()
+impl DenialReason {
+    fn parse(text: &str, login: &Login) -> Option<Self> {
+        let lowercase = text.to_ascii_lowercase();
+        let row = DENIAL_TEXTS.iter().find(|(part, _)| lowercase.contains(part));
+        match (row.map(|row| row.1), login) {
+            (Some(Self::UnknownUser | Self::Forbidden), Login::None) => Some(Self::LoginRequired),
+            (None, Login::None) if text.is_empty() => Some(Self::LoginRequired),
+            (Some(Self::UnknownUser), Login::Password { .. }) => Some(Self::WrongPassword),
+            (reason, _) => reason,
         }
-        401 | 403 if text.starts_with('<') => {
-            format!("HTTP {status}: access denied by a proxy or another server")
-        }
-        _ if text.starts_with('<') => "an error page from a proxy or another server".to_owned(),
-        401 | 403 => denial(text, login),
-        _ => invalid_parameter(text),
+    }
+
+    pub fn is_token_rejected(self) -> bool {
+        matches!(
+            self,
+            Self::UnknownUser | Self::TokenExpired | Self::TokenRevoked | Self::TokenInvalid
+        )
+    }
+
+    fn message(self, login: &Login) -> String {
+        let text = match (self, login) {
+            (Self::Forbidden, Login::Password { user, .. }) => {
+                return format!("user {user} does not have the required permission");
+            }
+            (Self::Forbidden, _) => "the token's user does not have the required permission",
+            (Self::LoginRequired, _) => "authentication is required",
+            (Self::WrongPassword, _) => "wrong user name or password",
+            (Self::Throttled, _) => "too many failed logins; try again later",
+            (Self::Policy, _) => "the policy service denied the request",
+            (Self::UnknownUser, _) => "its user does not exist",
+            (Self::TokenExpired, _) => "it has expired",
+            (Self::TokenRevoked, _) => "its user was deleted or has a new password",
+            (Self::TokenInvalid, _) => "it is malformed, or another server issued it",
+        };
+        let prefix = if self.is_token_rejected() { "the token was rejected: " } else { "" };
+        format!("{prefix}{text}")
     }
 }
 
-fn denial(text: &str, login: &Login) -> String {
+/// Explains an error response to a request that was sent with `login`.
+pub fn response(status: u16, text: &str, login: &Login) -> (String, Option<DenialReason>) {
+    let message = match (status, text.starts_with('<')) {
+        (413, true) => "the request exceeds the body size limit of a proxy".to_owned(),
+        (401 | 403, true) => format!("HTTP {status}: access denied by a proxy or another server"),
+        (_, true) => "an error page from a proxy or another server".to_owned(),
+        (401 | 403, false) => return denial(text, login),
+        (_, false) => invalid_parameter(text),
+    };
+    (message, None)
+}
+
+fn denial(text: &str, login: &Login) -> (String, Option<DenialReason>) {
     // When a batch is denied, the text starts with the name of the config.
-    if let Some((config, reason)) = text.split_once(": ")
+    if let Some((config, rest)) = text.split_once(": ")
         && config.starts_with("failed to write ")
     {
-        return format!("{config}: {}", denial(reason, login));
+        let (message, reason) = denial(rest, login);
+        return (format!("{config}: {message}"), reason);
     }
-    let lowercase = text.to_ascii_lowercase();
-    let has = |part| lowercase.contains(part);
-    let is_unknown_user = has("user not found") || has("unknown user");
-    let token = |reason| format!("{TOKEN_REJECTED}: {reason}");
-    match login {
-        _ if has("policy service denied") => "the policy service denied the request".to_owned(),
-        _ if has("too many failed logins") => "too many failed logins; try again later".to_owned(),
-        Login::None if is_unknown_user || has("authorization failed") || text.is_empty() => {
-            AUTHENTICATION_REQUIRED.to_owned()
-        }
-        Login::Password { user, .. } if has("authorization failed") => {
-            format!("user {user} does not have the required permission")
-        }
-        _ if has("authorization failed") => {
-            "the token's user does not have the required permission".to_owned()
-        }
-        Login::Password { .. } if is_unknown_user => "wrong user name or password".to_owned(),
-        _ if has("token expired") => token("it has expired"),
-        _ if has("password was reset") => token("its user was deleted or has a new password"),
-        _ if is_unknown_user => token("its user does not exist"),
-        _ if has("token invalid") || has("signature algorithm") => token(TOKEN_INVALID),
-        _ => format!("access denied: {text}"),
-    }
+    let reason = DenialReason::parse(text, login);
+    (reason.map_or_else(|| format!("access denied: {text}"), |it| it.message(login)), reason)
 }
 
 /// Explains a name validation error. Other texts only have their Java exception wrapper removed.
@@ -94,7 +130,7 @@ mod tests {
         let token = Login::Token("t".to_owned());
         let password = Login::Password { user: "alice".to_owned(), password: "p".to_owned() };
         for (denial, login, expected) in [
-            (Denial::Unknown, &Login::None, AUTHENTICATION_REQUIRED),
+            (Denial::Unknown, &Login::None, "authentication is required"),
             (Denial::Unknown, &password, "wrong user name or password"),
             (Denial::Unknown, &token, "its user does not exist"),
             (Denial::Invalid, &token, "malformed"),
@@ -106,7 +142,9 @@ mod tests {
             (Denial::Forbidden, &token, "the token's user does not have"),
             (Denial::Policy, &token, "the policy service denied"),
         ] {
-            let text = response(denial.status(), denial.text(), login);
+            let (text, reason) = response(denial.status(), denial.text(), login);
+            let is_token_rejected = reason.expect("a known denial").is_token_rejected();
+            assert_eq!(is_token_rejected, text.starts_with("the token was rejected"), "{text}");
             assert!(text.contains(expected) && !text.contains("Code"), "{denial:?}: {text}");
         }
     }

@@ -1,6 +1,6 @@
 //! The HTTP client of one nacre or Nacos server: connection pool, login and limits.
 
-use super::explain;
+use super::explain::{self, DenialReason};
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
@@ -51,16 +51,21 @@ pub struct HttpError {
     /// The code in the body of a newer Nacos; 0 if there is none.
     pub code: i64,
     pub text: String,
+    pub(crate) denial: Option<DenialReason>,
 }
 
 impl HttpError {
+    pub fn new(status: u16, text: impl Into<String>) -> Self {
+        Self { status, code: 0, text: text.into(), denial: None }
+    }
+
     pub fn no_response(text: impl Into<String>) -> Self {
-        Self { status: 0, code: 0, text: text.into() }
+        Self::new(0, text)
     }
 
     /// An error that a retry of the same request does not fix.
     pub fn rejected(text: impl Into<String>) -> Self {
-        Self { status: LOCAL_ERROR, code: 0, text: text.into() }
+        Self::new(LOCAL_ERROR, text)
     }
 
     /// Whether a retry may succeed: the server was unreachable, starting or overloaded.
@@ -80,7 +85,7 @@ impl HttpError {
 
     /// The server cannot verify the signature of the token.
     pub fn is_invalid_token(&self) -> bool {
-        self.text.ends_with(explain::TOKEN_INVALID)
+        self.denial == Some(DenialReason::TokenInvalid)
     }
 
     /// Whether the page exceeds [`RESPONSE_BYTES_MAX`] or the server's own limit.
@@ -347,7 +352,7 @@ impl HttpClient {
             return Ok(body);
         }
         let parsed = parse_error(status, &body, &self.login);
-        Err(match parsed.text == explain::AUTHENTICATION_REQUIRED {
+        Err(match parsed.denial == Some(DenialReason::LoginRequired) {
             // Name the server in the message, because the import and the bridge use two.
             true => HttpError { text: format!("{}: {}", self.base, parsed.text), ..parsed },
             false => parsed,
@@ -401,8 +406,8 @@ fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
     let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
     let text: String = message.unwrap_or(body.trim()).chars().take(MESSAGE_CHARS_MAX).collect();
-    let text = explain::response(status, &text, login);
-    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text }
+    let (text, denial) = explain::response(status, &text, login);
+    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial }
 }
 
 /// The data in `Result` (code 0) or `RestResult` (code 200), or the value itself.
@@ -415,7 +420,7 @@ fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
         0 | 200 => Ok(value["data"].take()),
         _ => {
             let message = ["data", "message"].iter().find_map(|key| value[key].as_str());
-            Err(HttpError { status: 200, code, text: message.unwrap_or("no reason").to_owned() })
+            Err(HttpError { code, ..HttpError::new(200, message.unwrap_or("no reason")) })
         }
     }
 }
