@@ -162,6 +162,9 @@ impl From<NameError> for CallError {
 
 impl From<CommitError> for CallError {
     fn from(error: CommitError) -> Self {
+        if error == CommitError::TooLarge {
+            return Self::new(ErrorKind::TooLarge, Code::ParameterValidateError, error.message());
+        }
         Self { cause: Some(Unavailable::Write(error)), ..Self::busy(error.message()) }
     }
 }

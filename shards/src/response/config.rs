@@ -65,7 +65,9 @@ pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -
             response::naming::typed_error(kind, code.number(), &rejection.text)
         }
         Err(error) => {
-            response::naming::typed_error(kind, Code::OverThreshold.number(), error.message())
+            let is_final = *error == CommitError::TooLarge;
+            let code = if is_final { Code::InvalidParam } else { Code::OverThreshold };
+            response::naming::typed_error(kind, code.number(), error.message())
         }
     }
 }
