@@ -186,7 +186,7 @@ fn read_framed(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 #[test]
 fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
     let auth = ["nacos.core.auth.enabled=true", "nacos.core.auth.admin.enabled=true"];
-    let node = Node::start(&["-D", auth[0], "-D", auth[1]]);
+    let node = Node::start(&["-D", auth[0], "-D", auth[1], "-D", "nacre.dns.namespaces=public"]);
     send_ok(&node.server, "POST", "/nacos/v3/auth/user/admin?password=first-secret");
     let send = |method, path: &str, pairs: &[(&str, &str)]| {
         let login = [("username", "nacos"), ("password", "first-secret")];
