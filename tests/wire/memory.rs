@@ -180,9 +180,9 @@ fn a_clone_copies_one_config_at_a_time() {
 #[test]
 fn unread_responses_and_unfinished_requests_stay_within_the_limit() {
     let server = limited_server();
-    // This route copies the content for each response instead of sharing it.
-    let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=d";
-    assert_eq!(publish(&server, "public", "d", &format!("%22{}", "x".repeat(8 * MB))).status, 200);
+    // An encrypted config is decrypted for each response. Other configs are shared.
+    let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=cipher-aes-d";
+    assert_eq!(publish(&server, "public", "cipher-aes-d", &"x".repeat(5 * MB)).status, 200);
     let unread: Vec<_> = (0..60)
         .map(|_| {
             let mut http = RawConnection::connect(&server);
