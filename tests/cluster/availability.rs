@@ -111,8 +111,15 @@ fn restarted_node_gets_unreachable_members_instances_from_a_peer() {
     wait_listed(&bed, &[leader], "orders", 1);
     bed.network.set_links(&[restarted], &[unreachable], Link::CUT);
     bed[restarted].start();
-    let first = wait_for("the node to serve", || bed[restarted].endpoint().instances("orders"));
-    assert_eq!(first, 1);
+    // The node is not ready while its link is cut, and then lists instances only for operators.
+    let path = "/nacos/v3/admin/ns/instance/list?serviceName=orders";
+    let first = wait_for("the node to serve", || match bed[restarted].endpoint().get(path)? {
+        (503, body) => Err(body),
+        (_, body) => Ok(body),
+    });
+    assert!(first.contains("\"192.0.2.1\""), "{first}");
+    bed.network.heal();
+    assert_eq!(wait_for("a client's list", || bed[restarted].endpoint().instances("orders")), 1);
 }
 
 #[test]
