@@ -98,13 +98,10 @@ pub(super) fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
     if !trusted.contains(&peer) {
         return peer;
     }
-    let forwarded = head.headers.get_all(X_FORWARDED_FOR).iter();
-    let forwarded: Vec<IpAddr> = forwarded
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .map_while(|address| address.trim().parse().ok())
-        .collect();
-    let untrusted = forwarded.iter().rev().find(|address| !trusted.contains(address));
-    let real = || head.headers.get(X_REAL_IP)?.to_str().ok()?.trim().parse().ok();
-    untrusted.copied().or_else(real).unwrap_or(peer)
+    let parse = |text: &[u8]| str::from_utf8(text).ok()?.trim().parse::<IpAddr>().ok();
+    // Read from the end, because the client chooses the first entries.
+    let values = head.headers.get_all(X_FORWARDED_FOR).iter().rev();
+    let entries = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
+    let untrusted = entries.map_while(parse).find(|address| !trusted.contains(address));
+    untrusted.or_else(|| parse(head.headers.get(X_REAL_IP)?.as_bytes())).unwrap_or(peer)
 }
